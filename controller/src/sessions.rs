@@ -60,7 +60,7 @@ impl Sessions {
         let Publisher { report, timeline, .. } = &self.publisher;
         // The lock keeps the fleet from being deleted in between.
         report.read(|report| {
-            if report.fleets().contains_key(name) && timeline.fleet(name).is_none() {
+            if report.proxies().fleets().contains_key(name) && timeline.fleet(name).is_none() {
                 timeline.add_fleet(name);
             }
             timeline.fleet(name)
@@ -292,6 +292,6 @@ mod tests {
         publisher.report.record(&fleet, "proxy", hello);
         context.member_acks.lock().deferred = Some(7);
         sessions.event(&agent, &context, 1, Event::HeartbeatReply { proxy_down: false });
-        assert_eq!(publisher.report.read(|report| report.fleets()[&fleet].agents["proxy"].member_version), 7);
+        assert_eq!(publisher.report.read(|report| report.proxies().fleets()[&fleet].agents["proxy"].member_version), 7);
     }
 }

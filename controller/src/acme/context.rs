@@ -67,7 +67,7 @@ impl Context {
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        self.view.report.read(|report| report.paused().is_some())
+        self.view.report.read(|report| report.objects().paused().is_some())
     }
 
     /// Publishes the state of a host, and logs it if it has changed.

@@ -24,6 +24,7 @@ use super::schedule::Settings;
 use super::store::{ClusterStore, DirectoryStore, Store};
 use crate::leader::election::Term;
 use crate::pipeline::WorkerHandle;
+use crate::report::Report;
 use crate::report::StatusView;
 use crate::report::acme::HostInputs;
 use crate::source::api_server::ApiServer;
@@ -92,7 +93,7 @@ impl Acme {
                 _ = role.wait_for(|role| *role != Role::Leading) => {}
                 never = lead(&context) => match never {},
             }
-            context.view.report.update(|report| report.acme.stop_tracking());
+            context.view.report.update(Report::stop_acme_orders);
             context.accounts.clear();
         }
     }
@@ -105,7 +106,7 @@ async fn lead(context: &Arc<Context>) -> Infallible {
     while !report.read(|_| fleets.is_published()) {
         let _ = revisions.changed().await;
     }
-    let mut changed = report.update(|report| report.acme.take_changed());
+    let mut changed = report.update(Report::take_changed_acme_hosts);
     let mut quota = Quota::new(context.quota.lock().limit());
     for Summary { host, state } in changed.iter().filter_map(summary) {
         quota.restore(&host.namespace, &state.ordered_at);
@@ -128,7 +129,7 @@ async fn lead(context: &Arc<Context>) -> Infallible {
             }
         }
         let _ = revisions.changed().await;
-        changed = report.update(|report| report.acme.take_changed());
+        changed = report.update(Report::take_changed_acme_hosts);
     }
 }
 

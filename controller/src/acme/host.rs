@@ -217,7 +217,7 @@ impl HostTask {
     async fn delete(&self, loaded: &Loaded) -> anyhow::Result<()> {
         let (context, AcmeHost { fleet, namespace, host }) = (&*self.context, &self.host);
         // The account of a shared fleet stays, because it may be bound to an external account or named by CAA records.
-        if fleet.gateway().is_some() && !context.view.report.read(|report| report.acme.has_requests(fleet)) {
+        if fleet.gateway().is_some() && !context.view.report.read(|report| report.acme().has_requests(fleet)) {
             context.accounts.delete(&context.store, fleet, None).await?;
         }
         context.store.set(&self.host.secret_name(), &loaded.entry, None).await?;

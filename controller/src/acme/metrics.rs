@@ -26,9 +26,9 @@ impl AcmeMetrics {
         registry.on_scrape(move || {
             report.read(|report| {
                 for state in AcmeState::ALL {
-                    hosts.of([state.as_str()]).set(report.acme.count(|progress| progress.state == state));
+                    hosts.of([state.as_str()]).set(report.acme().count(|progress| progress.state == state));
                 }
-                failing.set(report.acme.count(|progress| progress.is_renewal_failing));
+                failing.set(report.acme().count(|progress| progress.is_renewal_failing));
             });
         });
         let help = "Attempts to get an ACME certificate: `issued` or `failed`";

@@ -15,7 +15,7 @@ use kube::Api;
 use kube::api::{DeleteParams, ObjectMeta, PostParams, Preconditions};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use translate::{Change, NamespacedName, Object, ObjectId, SecretBytes};
+use translate::{Change, NamespacedName, Object, ObjectId, ObjectKind, SecretBytes};
 use zeroize::Zeroizing;
 
 use super::record::Data;
@@ -197,7 +197,7 @@ impl DirectoryStore {
 fn change(name: &str, data: Option<Data>) -> Change {
     use translate::objects::{ObjectMeta, Secret};
     let key = NamespacedName::new(DIRECTORY_NAMESPACE, name);
-    let Some(mut data) = data else { return Change::Delete(ObjectId::new("Secret", key).reference()) };
+    let Some(mut data) = data else { return Change::Delete(ObjectId::new(ObjectKind::Secret, key).reference()) };
     data.retain(|key, _| Secret::VALUES.contains(&key.as_str()));
     let metadata = ObjectMeta { key, ..ObjectMeta::default() };
     Change::Put(Arc::new(Object::Secret(Secret { metadata, data, ..Secret::default() })))

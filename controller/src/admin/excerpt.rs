@@ -70,9 +70,9 @@ impl StatusView {
             };
             let is_there = |domain: &&Domain| fleet.with(|fleet| fleet.body(&convert::key(&host(domain))).is_some());
             let Some(domain) = domains.iter().find(is_there) else { continue };
-            for user in self.report.read(|report| report.objects_of(name, [&host(domain)])) {
+            for user in self.report.read(|report| report.objects().objects_of(name, [&host(domain)])) {
                 // A route has a fragment per hostname, and an Ingress one per host.
-                let draft = self.report.read(|report| report.drafts.get(&user).cloned());
+                let draft = self.report.read(|report| report.objects().drafts().get(&user).cloned());
                 let own = draft.iter().filter(|it| it.gateway.is_some()).flat_map(|draft| &draft.resources);
                 let is_covering = |id: &&ResourceId| {
                     let fragment = (id.kind == Kind::Fragment).then(|| FragmentName::from_name(&id.name).ok());

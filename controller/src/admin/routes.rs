@@ -13,7 +13,7 @@ use http::{Method, StatusCode, Uri, header};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use status::{Excerpts, Failure, Overview, OwnerStatus, Paused, WaitRequest, WaitResponse};
-use translate::{HostOwner, NamespacedName, ObjectId};
+use translate::{HostOwner, NamespacedName, ObjectId, ObjectKind};
 
 use super::access::Access;
 use super::wait::{self, WaitError};
@@ -99,7 +99,7 @@ async fn ready(State(api): State<Api>) -> impl IntoResponse {
         true => (StatusCode::OK, "ready\n"),
         false => (StatusCode::SERVICE_UNAVAILABLE, "the initial sync is not complete\n"),
     };
-    let paused = api.status.report.read(|report| report.paused().map(|why| format!("paused: {why}\n")));
+    let paused = api.status.report.read(|report| report.objects().paused().map(|why| format!("paused: {why}\n")));
     (code, format!("{first}{}{}", paused.unwrap_or_default(), api.watches.errors()))
 }
 
@@ -120,7 +120,11 @@ async fn object(State(api): State<Api>, uri: Uri) -> Response {
     let [kind, namespace, name] = reference.splitn(3, '/').collect::<Vec<_>>()[..] else {
         return failure(StatusCode::BAD_REQUEST, "expected KIND/NAMESPACE/NAME, such as Ingress/shop/web");
     };
-    let (object, error) = (ObjectId::new(kind, NamespacedName::new(namespace, name)), api.watch_error());
+    let Some(kind) = ObjectKind::parse(kind) else {
+        return failure(StatusCode::NOT_FOUND, format!("the controller does not read objects of kind {kind:?}"));
+    };
+    let object = ObjectId::new(kind, NamespacedName::new(namespace, name));
+    let error = api.watch_error();
     let StatusView { report: shared, fleets } = &api.status;
     if shared.read(Report::leads) && !fleets.is_published() {
         return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
@@ -195,7 +199,7 @@ async fn host(State(api): State<Api>, uri: Uri) -> Response {
         return api.not_leading();
     }
     let stale_reason =
-        api.status.report.read(|report| report.paused().map(str::to_owned)).or_else(|| api.watch_error());
+        api.status.report.read(|report| report.objects().paused().map(str::to_owned)).or_else(|| api.watch_error());
     blocking(move || match api.status.fleets.is_published().then(|| api.status.excerpts(&name)) {
         Some(Some(fleets)) => json(StatusCode::OK, &Excerpts { fleets, stale_reason }),
         Some(None) => failure(StatusCode::SERVICE_UNAVAILABLE, "the host changed while it was being read; try again"),
@@ -243,7 +247,7 @@ async fn debug_agents(State(api): State<Api>) -> Response {
 }
 
 fn agents(report: &Report) -> Value {
-    let fleets = report.fleets().iter().map(|(name, fleet)| {
+    let fleets = report.proxies().fleets().iter().map(|(name, fleet)| {
         let agents = fleet.agents.iter().map(|(name, agent)| {
             json!({
                 "name": name,
@@ -270,7 +274,7 @@ fn agents(report: &Report) -> Value {
 impl Api {
     /// Returns whether the initial sync is under way and nothing holds it up, so that an overview would be empty.
     fn is_starting(&self) -> bool {
-        let leads_unpaused = |report: &Report| report.leads() && report.paused().is_none();
+        let leads_unpaused = |report: &Report| report.leads() && report.objects().paused().is_none();
         !self.status.fleets.is_published() && self.watch_error().is_none() && self.status.report.read(leads_unpaused)
     }
 

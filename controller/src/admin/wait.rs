@@ -8,7 +8,7 @@ use push::Version;
 use push::rejection::CRASHED;
 use status::{Event, EventType, Lagging, ObjectStatus, WaitRequest, WaitResponse};
 use tokio::time::Instant;
-use translate::{FleetName, ObjectId};
+use translate::{FleetName, ObjectId, ObjectKind};
 
 use crate::fleets::{Fleets, Target};
 use crate::pipeline::{Scan, WorkerHandle};
@@ -105,7 +105,7 @@ async fn missing_certificates(
     while is_current {
         let missing: Vec<_> = status.report.read(|report| {
             is_current = report.leads();
-            report.acme.without_certificate(|object| is_selected(request, object)).take(MAX_LISTED).collect()
+            report.acme().without_certificate(|object| is_selected(request, object)).take(MAX_LISTED).collect()
         });
         if is_current && (missing.is_empty() || Instant::now() >= deadline) {
             return missing;
@@ -128,7 +128,7 @@ async fn scan_objects<T: Send + 'static>(
 fn is_selected(request: &WaitRequest, object: &ObjectId) -> bool {
     request.namespace.as_deref().is_none_or(|namespace| *namespace == *object.key().namespace)
         && request.name.as_deref().is_none_or(|name| *name == *object.key().name)
-        && (request.kinds.is_empty() || request.kinds.iter().any(|kind| kind == object.kind()))
+        && (request.kinds.is_empty() || request.kinds.iter().any(|kind| *kind == object.kind()))
 }
 
 /// Returns the fleets that should serve the selected objects.
@@ -136,8 +136,9 @@ fn serving(status: &StatusView, request: &WaitRequest) -> BTreeSet<FleetName> {
     let declared = Arc::clone(&status.fleets.declared().borrow());
     let fleets = status.objects(|report, object| {
         // A ProxyFleet that no class references serves nothing.
-        let is_wanted =
-            |fleet: &&FleetName| object.kind() != "ProxyFleet" || declared.get(fleet).is_some_and(|it| it.consented);
+        let is_wanted = |fleet: &&FleetName| {
+            object.kind() != ObjectKind::ProxyFleet || declared.get(fleet).is_some_and(|it| it.consented)
+        };
         report
             .fleets_needed_by(object)
             .into_iter()
@@ -162,12 +163,12 @@ fn check_agents(
     let mut unseen: BTreeSet<&String> = request.agents.iter().collect();
     let mut awaited = 0;
     for target in targets {
-        let Some(fleet) = report.fleets().get(&target.fleet) else { continue };
+        let Some(fleet) = report.proxies().fleets().get(&target.fleet) else { continue };
         response.generations.insert(target.fleet.to_string(), target.version.generation);
         let before = awaited;
         // A port that only other objects ask for must not fail the wait. The fleet's own ports have no users.
         let is_needed = |listener: &str| {
-            let mut users = report.users_of(&target.fleet, listener).peekable();
+            let mut users = report.objects().users_of(&target.fleet, listener).peekable();
             users.peek().is_none() || users.any(|user| is_selected(request, user))
         };
         for (name, agent) in &fleet.agents {
@@ -210,7 +211,7 @@ fn is_awaited(agent: &Agent, request: &WaitRequest) -> bool {
 fn with_objects(mut response: WaitResponse, status: &StatusView, request: &WaitRequest) -> WaitResponse {
     let any_rejections = status.report.read(Report::has_rejections);
     let scan = status.objects(|report, object| {
-        if !is_selected(request, object) || !report.is_ours(object) {
+        if !is_selected(request, object) || !report.objects().is_ours(object) {
             return;
         }
         response.objects += 1;
@@ -235,7 +236,7 @@ fn with_objects(mut response: WaitResponse, status: &StatusView, request: &WaitR
 /// Returns the fleets in which an agent rejected a generation. It may still serve deleted objects, which have no
 /// status.
 fn rejecting_fleets(report: &Report) -> impl Iterator<Item = ObjectStatus> {
-    report.fleets().iter().filter_map(|(fleet_name, fleet)| {
+    report.proxies().fleets().iter().filter_map(|(fleet_name, fleet)| {
         let mut connected = fleet.agents.iter().filter(|(_, agent)| agent.connected);
         let (name, rejection) = connected.find_map(|(name, agent)| Some((name, agent.refused.as_ref()?)))?;
         let message = format!("{name} rejected generation {}: {}", rejection.version.generation, rejection.message);

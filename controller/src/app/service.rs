@@ -57,7 +57,7 @@ impl Service {
         let settings = args.settings();
         let mut registry = Registry::default();
         let publisher = Publisher::new([settings.default_fleet.clone()], epoch, &mut registry);
-        publisher.report.update(|report| report.provisioning.is_enabled = args.provision_gateways);
+        publisher.report.update(|report| report.enable_provisioning(args.provision_gateways));
         let metrics = metrics::register(&mut registry, &publisher);
         crate::telemetry::timeline::export::start(&publisher.timeline, tasks);
         if args.replica.agent_auth == AgentAuth::PodToken {

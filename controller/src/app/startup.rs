@@ -298,8 +298,9 @@ async fn hand_over(
     }
     role.send_replace(Role::NotLeader { leader_address: None, retry_ms: 0 });
     let mut changes = report.subscribe();
-    let gone =
-        async { while report.read(crate::report::Report::has_connected_agents) && changes.changed().await.is_ok() {} };
+    let gone = async {
+        while report.read(|report| report.proxies().has_connected_agents()) && changes.changed().await.is_ok() {}
+    };
     // The remaining agents are disconnected when the process exits.
     let _ = tokio::time::timeout(DISCONNECT_TIMEOUT, gone).await;
 }

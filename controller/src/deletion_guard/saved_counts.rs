@@ -20,7 +20,7 @@ pub struct ObjectCounts(BTreeMap<String, BTreeMap<String, usize>>);
 impl ObjectCounts {
     /// Counts a new object.
     pub fn add(&mut self, object: &ObjectId) {
-        let (kind, namespace) = (object.kind(), &*object.key().namespace);
+        let (kind, namespace) = (object.kind().as_str(), &*object.key().namespace);
         match self.0.get_mut(kind).and_then(|namespaces| namespaces.get_mut(namespace)) {
             Some(count) => *count += 1,
             None => drop(self.0.entry(kind.to_owned()).or_default().insert(namespace.to_owned(), 1)),
@@ -29,7 +29,7 @@ impl ObjectCounts {
 
     /// Stops counting an object. Its kind stays, even with no objects.
     pub fn remove(&mut self, object: &ObjectId) {
-        let Some(namespaces) = self.0.get_mut(object.kind()) else { return };
+        let Some(namespaces) = self.0.get_mut(object.kind().as_str()) else { return };
         let namespace = &*object.key().namespace;
         match namespaces.get_mut(namespace) {
             Some(count) if *count > 1 => *count -= 1,

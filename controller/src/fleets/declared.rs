@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use translate::objects::{Workload, WorkloadKind};
 use translate::webhook::Classes;
-use translate::{ClusterState, FleetName, ObjectId};
+use translate::{ClusterState, FleetName, ObjectId, ObjectKind};
 
 /// The label of the objects and pods of a Gateway's own fleet. Its value is [`FleetName::workload_name`].
 pub(crate) const GATEWAY_FLEET_LABEL: &str = "scalws.io/gateway-fleet";
@@ -64,14 +64,21 @@ impl Declared {
     }
 
     /// Returns whether objects of this kind affect the declarations.
-    pub fn depends_on(kind: &str) -> bool {
-        matches!(kind, "ProxyFleet" | "ProxyFleetTemplate" | "IngressClass" | "GatewayClass" | "Gateway")
+    pub fn depends_on(kind: ObjectKind) -> bool {
+        matches!(
+            kind,
+            ObjectKind::ProxyFleet
+                | ObjectKind::ProxyFleetTemplate
+                | ObjectKind::IngressClass
+                | ObjectKind::GatewayClass
+                | ObjectKind::Gateway
+        )
     }
 
     /// Like [`Declared::depends_on`], and also true for a Gateway's own Service, which counts against the limits of its class.
     pub(crate) fn depends_on_object(object: &ObjectId) -> bool {
         Declared::depends_on(object.kind())
-            || object.kind() == "Service" && FleetName::is_gateway_workload(&object.key().name)
+            || object.kind() == ObjectKind::Service && FleetName::is_gateway_workload(&object.key().name)
     }
 
     /// Returns the fleets that run in pods.

@@ -145,7 +145,7 @@ pub async fn step_down_without_agents(
     loop {
         let leads = *role.borrow_and_update() == Role::Leading;
         let (connected, timed_out) =
-            report.read(|report| (report.has_connected_agents(), report.last_agent_timed_out()));
+            report.read(|report| (report.proxies().has_connected_agents(), report.proxies().last_agent_timed_out()));
         had_agents = leads && (connected || had_agents && timed_out.is_some());
         let grace = if timed_out == Some(true) { Duration::ZERO } else { grace };
         until = (had_agents && !connected).then(|| until.unwrap_or_else(|| Instant::now() + grace));

@@ -73,7 +73,7 @@ pub(crate) async fn step_down_unless_publishing(
         let holds_lease = matches!(*state.borrow(), ElectionState::Leading { .. });
         let progress = holds_lease.then(|| {
             report.read(|report| match fleets.is_published() {
-                false if report.paused().is_some() => Progress::Paused,
+                false if report.objects().paused().is_some() => Progress::Paused,
                 false => Progress::Syncing,
                 true if report.leads() => Progress::Publishing,
                 true => Progress::Verifying,

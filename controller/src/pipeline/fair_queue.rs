@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use translate::{Change, ObjectId};
+use translate::{Change, ObjectId, ObjectKind};
 
 use crate::source::Seen;
 
@@ -25,7 +25,7 @@ const ENTRY_BYTES: usize = 1 << 10;
 type QueueKey = (String, bool);
 
 fn queue_key(id: Option<&ObjectId>) -> QueueKey {
-    id.map(|id| (id.key().namespace.to_string(), id.kind() == "EndpointSlice")).unwrap_or_default()
+    id.map(|id| (id.key().namespace.to_string(), id.kind() == ObjectKind::EndpointSlice)).unwrap_or_default()
 }
 
 #[derive(Debug)]
@@ -182,7 +182,9 @@ mod tests {
     }
 
     fn delete(kind: &'static str, namespace: &str, name: &str) -> Change {
-        Change::Delete(ObjectId::new(kind, NamespacedName::new(namespace, name)).reference())
+        Change::Delete(
+            ObjectId::new(ObjectKind::parse(kind).unwrap(), NamespacedName::new(namespace, name)).reference(),
+        )
     }
 
     fn add(queue: &mut FairQueue, changes: impl IntoIterator<Item = Change>) {
@@ -286,7 +288,7 @@ mod tests {
         queue.push(delete("Ingress", "b", "x"), Seen::at(first + LONG), false);
         let position = queue.position();
         add(&mut queue, many("b", 2));
-        let id = ObjectId::new("Ingress", NamespacedName::new("b", "x"));
+        let id = ObjectId::new(ObjectKind::Ingress, NamespacedName::new("b", "x"));
         assert!(queue.contains(&id) && !queue.has_passed(position));
         assert_eq!(queue.take(|_| STEP_WORK_MAX / 2).seen.unwrap().at, first);
         assert!(!queue.contains(&id) && queue.has_passed(position) && !queue.has_passed(queue.position()));

@@ -10,7 +10,7 @@ use proxy_api::{Digest, Key};
 use push::fleet::{Fleet, FleetChange, Published};
 use push::grpc::SharedFleet;
 use push::server_session::measure::Position;
-use translate::{Change, Delta, FleetName, ObjectId};
+use translate::{Change, Delta, FleetName, ObjectId, ObjectKind};
 
 use crate::fleets::{Fleets, convert, quarantine};
 use crate::report::certificates::{self, Validity};
@@ -124,7 +124,7 @@ impl Publisher {
             let mut users = publications.iter().any(|(_, ids, _)| ids.is_none()).then(|| users_by_fleet(&delta));
             for (name, ids, publication) in publications {
                 let objects = match ids {
-                    Some(ids) => report.objects_of(&name, &ids),
+                    Some(ids) => report.objects().objects_of(&name, &ids),
                     None => {
                         users.as_mut().and_then(|users| users.remove(&name)).into_iter().flatten().cloned().collect()
                     }
@@ -132,7 +132,7 @@ impl Publisher {
                 record(report, &name, publication, objects);
             }
             report.redrafted(&delta, redrafted);
-            for (gateway, draft) in delta.drafts.iter().filter(|(object, _)| object.kind() == "Gateway") {
+            for (gateway, draft) in delta.drafts.iter().filter(|(object, _)| object.kind() == ObjectKind::Gateway) {
                 let infrastructure = draft.as_deref().and_then(infrastructure_of);
                 self.fleets.set_infrastructure(gateway.key(), infrastructure.map(Arc::as_ref));
             }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use translate::{Change, FleetName, Object, ObjectId, Settings};
+use translate::{Change, FleetName, Object, ObjectId, ObjectKind, Settings};
 
 use crate::atomic_file::replace;
 
@@ -208,10 +208,10 @@ fn stand_in(object: &Arc<Object>, crashes: u32, settings: &Settings) -> Change {
     let kind = object.kind();
     let key = object.key();
     // Such a fleet may exist without its ProxyFleet, and so without its access control.
-    if kind == "ProxyFleet" && settings.fleets.contains_key(&FleetName::new(&key.namespace, &key.name)) {
+    if kind == ObjectKind::ProxyFleet && settings.fleets.contains_key(&FleetName::new(&key.namespace, &key.name)) {
         return Change::Put(Arc::clone(object));
     }
-    let must_stay = kind == "Ingress" || kind.ends_with("Route") || kind.ends_with("Policy");
+    let must_stay = kind == ObjectKind::Ingress || kind.is_route() || kind.is_policy();
     match object.stand_in() {
         Some(stand_in) if must_stay || crashes < 2 * VERSION_CRASHES => Change::Put(Arc::new(stand_in)),
         _ => Change::Delete(object.reference()),

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use k8s_openapi::jiff::Timestamp;
-use translate::{Change, ClusterState, Delta, Engine, Object, ObjectId, OwnerTable, Settings};
+use translate::{Change, ClusterState, Delta, Engine, Object, ObjectId, ObjectKind, OwnerTable, Settings};
 
 use super::quarantine::{BACKOFF_SECONDS, Quarantine};
 use super::step_file::{Step, StepFile};
@@ -237,14 +237,19 @@ fn puts<'a>(objects: impl Iterator<Item = &'a Arc<Object>>) -> Vec<Change> {
 }
 
 /// Sorts a kind after those that it depends on.
-fn rank(kind: &str) -> u8 {
+fn rank(kind: ObjectKind) -> u8 {
     match kind {
-        "Namespace" | "ProxyFleetTemplate" | "Secret" | "ConfigMap" | "Service" | "EndpointSlice" => 0,
-        "ProxyFleet" | "ReferenceGrant" => 1,
-        "IngressClass" | "GatewayClass" => 2,
-        "Gateway" => 3,
-        "ListenerSet" => 4,
-        "RoutePolicy" | "BackendTLSPolicy" => 5,
+        ObjectKind::Namespace
+        | ObjectKind::ProxyFleetTemplate
+        | ObjectKind::Secret
+        | ObjectKind::ConfigMap
+        | ObjectKind::Service
+        | ObjectKind::EndpointSlice => 0,
+        ObjectKind::ProxyFleet | ObjectKind::ReferenceGrant => 1,
+        ObjectKind::IngressClass | ObjectKind::GatewayClass => 2,
+        ObjectKind::Gateway => 3,
+        ObjectKind::ListenerSet => 4,
+        ObjectKind::RoutePolicy | ObjectKind::BackendTlsPolicy => 5,
         _ => 6,
     }
 }

@@ -16,7 +16,7 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use serde_json::{Value, json};
 use tokio::sync::{oneshot, watch};
 use translate::objects::NO_TIME;
-use translate::{Change, ClusterState, FleetName, NamespacedName, Object, ObjectId, OwnerTable, Settings};
+use translate::{Change, ClusterState, FleetName, NamespacedName, Object, ObjectId, ObjectKind, OwnerTable, Settings};
 
 use super::fair_queue::{FairQueue, Step};
 use super::handle::{Command, DebugView, Scan, WorkerHandle};
@@ -72,7 +72,7 @@ pub struct Worker {
 
 /// Returns the Service that a fleet's ProxyFleet names.
 fn service_of(state: &ClusterState, fleet: &FleetName) -> Option<NamespacedName> {
-    let id = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
+    let id = ObjectId::new(ObjectKind::ProxyFleet, NamespacedName::new(&fleet.namespace, &fleet.name));
     let Object::ProxyFleet(object) = &**state.object(&id)? else { return None };
     Some(NamespacedName::new(&fleet.namespace, object.spec.service_name.as_ref()?))
 }
@@ -93,9 +93,7 @@ impl Worker {
         let (sender, commands) = mpsc::channel();
         let source = source.into();
         publisher.report.update(|report| {
-            report.is_local = settings.opens_ports;
-            report.classes = Some(ClusterState::new(settings.clone()));
-            report.acme.namespace.clone_from(&settings.acme_namespace);
+            report.configure(&settings);
         });
         // Whoever writes a manifest also chooses its creation time, so a directory gains nothing from dates.
         let is_cluster = matches!(source, Source::Cluster(_));
@@ -385,7 +383,7 @@ impl Worker {
         let state = self.translator.cluster();
         let affects_addresses = |object: &ObjectId| {
             Declared::depends_on_object(object)
-                || object.kind() == "Service" && self.fleet_services.contains(object.key())
+                || object.kind() == ObjectKind::Service && self.fleet_services.contains(object.key())
         };
         if changed.iter().any(affects_addresses) {
             let addresses = state.addresses();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use config::{Kind, ListenerName, ResourceId};
 use status::{AcmeState, AcmeStatus, Event, EventType, Lagging};
-use translate::{CertificateRequest, Change, Draft, FleetName, Object, ObjectId};
+use translate::{CertificateRequest, Change, Draft, FleetName, Object, ObjectId, ObjectKind};
 
 use super::Report;
 use super::liveness::NotApplied;
@@ -45,7 +45,7 @@ struct Host {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AcmeHosts {
     /// The namespace of the Secrets, or `None` if ACME is off.
-    pub(crate) namespace: Option<String>,
+    pub(super) namespace: Option<String>,
     hosts: BTreeMap<String, Host>,
     /// The hosts whose inputs have changed, or `None` while no driver runs.
     changed: Option<BTreeSet<String>>,
@@ -67,7 +67,7 @@ impl AcmeHosts {
     }
 
     pub(super) fn object_changed(&mut self, id: &ObjectId, change: &Change) {
-        if id.kind() == "Secret" && self.namespace.as_deref() == Some(&*id.key().namespace) {
+        if id.kind() == ObjectKind::Secret && self.namespace.as_deref() == Some(&*id.key().namespace) {
             let secret = if let Change::Put(secret) = change { Some(Arc::clone(secret)) } else { None };
             self.update(id.key().name.to_string(), |host| host.secret = secret);
         }
@@ -83,8 +83,7 @@ impl AcmeHosts {
         }
     }
 
-    /// Returns the hosts that have changed since the last call, or all of them on the first.
-    pub(crate) fn take_changed(&mut self) -> Vec<HostInputs> {
+    fn take_changed(&mut self) -> Vec<HostInputs> {
         let names = self.changed.replace(BTreeSet::new()).unwrap_or_else(|| self.hosts.keys().cloned().collect());
         let inputs = names.into_iter().map(|name| {
             let host = self.hosts.get(&name);
@@ -95,8 +94,7 @@ impl AcmeHosts {
         inputs.collect()
     }
 
-    /// Drops the state of all orders at the end of a leadership term.
-    pub(crate) fn stop_tracking(&mut self) {
+    fn stop_tracking(&mut self) {
         self.changed = None;
         self.hosts.values_mut().for_each(|host| host.progress = None);
     }
@@ -129,17 +127,31 @@ impl AcmeHosts {
 }
 
 impl Report {
+    /// Returns the hosts that have changed since the last call, or all of them on the first.
+    pub(crate) fn take_changed_acme_hosts(&mut self) -> Vec<HostInputs> {
+        self.acme.edit_silently().take_changed()
+    }
+
+    /// Drops the state of all orders at the end of a leadership term.
+    pub(crate) fn stop_acme_orders(&mut self) {
+        self.acme.edit().stop_tracking();
+    }
+
     /// Sets the state of a host that an object asks for. Returns whether the state or its message is new.
     pub(crate) fn set_acme_progress(&mut self, name: &str, progress: Progress) -> bool {
-        let is_tracked = self.acme.changed.is_some();
-        let host = self.acme.hosts.get_mut(name).filter(|host| is_tracked && !host.requests.is_empty());
-        let Some(host) = host else { return false };
+        let Some(host) = self.acme.hosts.get(name) else { return false };
+        if self.acme.changed.is_none() || host.requests.is_empty() {
+            return false;
+        }
         let is_new =
             host.progress.as_ref().is_none_or(|old| (old.state, &old.message) != (progress.state, &progress.message));
-        host.progress = Some(progress);
         if is_new {
-            host.requests.keys().for_each(|object| self.status_targets.mark_dirty(object));
-            self.revision += 1;
+            for object in host.requests.keys() {
+                self.status_targets.edit().mark_dirty(object);
+            }
+        }
+        if let Some(host) = self.acme.edit_if(is_new).hosts.get_mut(name) {
+            host.progress = Some(progress);
         }
         is_new
     }
@@ -162,7 +174,7 @@ impl Report {
             if desired.generation_of(fleet, &listener).is_none() {
                 return Some(format!("Gateway {gateway} needs an HTTP listener on port 80"));
             }
-            if self.addresses_of(&ObjectId::new("Gateway", gateway.clone())).is_none_or(<[_]>::is_empty) {
+            if self.addresses_of(&ObjectId::new(ObjectKind::Gateway, gateway.clone())).is_none_or(<[_]>::is_empty) {
                 return Some(format!("Gateway {gateway} has no address yet"));
             }
             resources.push(listener);
@@ -178,7 +190,7 @@ impl Report {
     }
 
     fn acme_progress(&self, object: &ObjectId) -> impl Iterator<Item = (&str, &Progress)> {
-        let requests = self.drafts.get(object).map_or(&[][..], |draft| &draft.certificate_requests);
+        let requests = self.objects.drafts.get(object).map_or(&[][..], |draft| &draft.certificate_requests);
         // Two listeners can ask for one host.
         requests.chunk_by(|a, b| a.host == b.host).filter_map(|requests| {
             let host = &requests.first()?.host;

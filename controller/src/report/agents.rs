@@ -10,6 +10,7 @@ use status::AgentState;
 use translate::FleetName;
 
 use super::Report;
+use super::proxies::ProxyReport;
 use super::root_history::ServedEarlier;
 use super::version_times::VersionTimes;
 
@@ -226,7 +227,6 @@ fn prune_disconnected(agents: &mut BTreeMap<String, Agent>, applied_counts: &App
 impl Report {
     /// Replaces a fleet's expected pods, and drops agents that have neither a pod nor a stream.
     pub fn set_expected_pods(&mut self, name: &FleetName, mut pods: ExpectedPods, now_us: u64) {
-        self.agent_revision += 1;
         let Some(fleet) = self.fleet_mut(name) else { return };
         fleet.has_expected_pods = true;
         fleet.agents.retain(|name, agent| {
@@ -239,8 +239,15 @@ impl Report {
 
     /// Records an agent event. Events for unknown fleets are ignored.
     pub fn record(&mut self, name: &FleetName, agent_name: &str, now_us: u64, event: AgentEvent) {
+        let Some(fleet) = self.proxies.fleets.get(name) else { return };
+        // An unchanged heartbeat must not wake subscribers.
+        let is_news = match fleet.agents.get(agent_name) {
+            Some(agent) => event != AgentEvent::HeartbeatReply { proxy_down: agent.proxy_down },
+            None => matches!(event, AgentEvent::Hello { .. } | AgentEvent::Welcomed { .. }),
+        };
+        let ProxyReport { fleets, lag_history, last_lost, .. } = self.proxies.edit_if(is_news);
         let Some(super::FleetReport { agents, applied_counts, generations, roots, has_expected_pods, .. }) =
-            self.fleets.get_mut(name)
+            fleets.get_mut(name)
         else {
             return;
         };
@@ -248,10 +255,6 @@ impl Report {
             agents.entry(agent_name.to_owned()).or_default();
         }
         let Some(agent) = agents.get_mut(agent_name) else { return };
-        // An unchanged heartbeat must not wake subscribers.
-        let is_news = u64::from(event != AgentEvent::HeartbeatReply { proxy_down: agent.proxy_down });
-        self.revision += is_news;
-        self.agent_revision += is_news;
         let previous = agent.count_key();
         agent.last_seen_us = now_us;
         match event {
@@ -285,7 +288,7 @@ impl Report {
                 tracing::info!(agent = agent_name, fleet = %name, scalwsd, "agent connected");
                 agent.session = session;
                 (agent.connected, agent.has_stream) = (true, true);
-                self.last_lost = None;
+                *last_lost = None;
                 recount(applied_counts, previous, agent);
             }
             AgentEvent::Disconnected { session, why, silent } => {
@@ -302,8 +305,8 @@ impl Report {
                     } else if agent.pod.is_none() {
                         agents.remove(agent_name);
                     }
-                    if was_connected && !self.has_connected_agents() {
-                        self.last_lost = Some((name.clone(), agent_name.to_owned(), silent));
+                    if was_connected && fleets.values().all(|fleet| fleet.applied_counts.is_empty()) {
+                        *last_lost = Some((name.clone(), agent_name.to_owned(), silent));
                     }
                 }
             }
@@ -315,7 +318,7 @@ impl Report {
                         .map(|at| now_us.saturating_sub(at.max(agent.connected_us)));
                     agent.lag_us = lag.or(agent.lag_us);
                     if let Some(lag_us) = lag {
-                        self.lag_history.record(now_us, lag_us);
+                        lag_history.record(now_us, lag_us);
                     }
                     agent.generation_pending_since_us = None;
                     if agent.applied.is_some_and(|old| old.epoch != version.epoch) {
@@ -368,7 +371,7 @@ mod tests {
         let mut report = Report::default();
         report.add_fleet(&fleet, Version::new(1, 0));
         for (generation, published_at_us) in [(1, 100), (2, 5_000)] {
-            report.fleets.get_mut(&fleet).unwrap().generations.insert(generation, published_at_us);
+            report.fleet_mut(&fleet).unwrap().generations.insert(generation, published_at_us);
         }
         let applied = |generation| AgentEvent::Applied {
             version: Version::new(1, generation),
@@ -378,9 +381,9 @@ mod tests {
         let hello = AgentEvent::Hello { session: 1, uid: "u".to_owned(), scalwsd_version: "1".to_owned() };
         report.record(&fleet, "new", 4_000, hello);
         report.record(&fleet, "new", 4_030, applied(1));
-        assert_eq!(report.fleets[&fleet].agents["new"].lag_us, Some(30), "since it came");
+        assert_eq!(report.proxies.fleets[&fleet].agents["new"].lag_us, Some(30), "since it came");
         report.record(&fleet, "new", 5_040, applied(2));
-        assert_eq!(report.fleets[&fleet].agents["new"].lag_us, Some(40), "since the publication");
+        assert_eq!(report.proxies.fleets[&fleet].agents["new"].lag_us, Some(40), "since the publication");
     }
 
     #[test]
@@ -399,7 +402,7 @@ mod tests {
                 AgentEvent::Disconnected { session: pod, why: "ended".to_owned(), silent: false },
             );
         }
-        let agents = &report.fleets[&fleet].agents;
+        let agents = &report.proxies.fleets[&fleet].agents;
         assert_eq!(agents.len(), KEPT_DISCONNECTED + 1);
         let is_known = ["stays", "pod-1000", "pod-1001"].map(|name| agents.contains_key(name));
         assert_eq!(is_known, [true, false, true], "only the oldest disconnected agents are pruned");
@@ -437,7 +440,7 @@ mod tests {
         for (step, (agent, event)) in story.into_iter().enumerate() {
             report.record(&fleet, agent, 0, event);
             let mut scanned = AppliedCounts::new();
-            let known = &report.fleets[&fleet];
+            let known = &report.proxies.fleets[&fleet];
             known.agents.values().filter_map(Agent::count_key).for_each(|at| *scanned.entry(at).or_default() += 1);
             assert_eq!(known.applied_counts, scanned, "after step {step}");
         }

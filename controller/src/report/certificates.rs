@@ -79,27 +79,27 @@ impl Report {
     pub(crate) fn set_certificates(&mut self, changed: Vec<(Key, Option<Validity>)>, now_s: i64) {
         self.set_wall_clock(now_s);
         for (key, dates) in changed {
-            self.certificates.set(&key, dates);
+            self.certificates.edit().set(&key, dates);
             if dates.is_some_and(|dates| self.certificates.state(dates) == Expiry::Expired) {
                 self.mark_users_dirty(&key.0, &[key.1.to_string()]);
             }
-            self.revision += 1;
         }
     }
 
     /// Sets the wall clock in Unix seconds. It may move backward.
     pub(super) fn set_wall_clock(&mut self, now_s: i64) {
-        let before = std::mem::replace(&mut self.certificates.now_s, now_s);
+        let before = self.certificates.now_s;
         let passed = self.certificates.by_expiry.range(before.min(now_s)..before.max(now_s));
-        for (fleet, id) in passed.flat_map(|(_, keys)| keys).cloned().collect::<Vec<_>>() {
+        let passed: Vec<_> = passed.flat_map(|(_, keys)| keys).cloned().collect();
+        self.certificates.edit_if(!passed.is_empty()).now_s = now_s;
+        for (fleet, id) in passed {
             self.mark_users_dirty(&fleet, &[id.to_string()]);
-            self.revision += 1;
         }
     }
 
     /// Returns the certificates that an object is served with.
     pub(super) fn certificates_of(&self, object: &ObjectId) -> impl Iterator<Item = CertificateStatus> {
-        let resources = self.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
+        let resources = self.objects.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
         resources.filter(|(_, id)| id.kind == Kind::Certificate).filter_map(|key| {
             let dates = *self.certificates.dates.get(key)?;
             // The "no expiration" date (RFC 5280 section 4.1.2.5) is one day beyond `Timestamp::MAX`.
@@ -111,7 +111,7 @@ impl Report {
     /// Returns the objects that are served with an expired certificate.
     pub(super) fn users_of_expired(&self) -> impl Iterator<Item = &ObjectId> {
         let expired = self.certificates.by_expiry.range(..self.certificates.now_s).flat_map(|(_, keys)| keys);
-        expired.flat_map(|(fleet, id)| self.users.of(fleet, id))
+        expired.flat_map(|(fleet, id)| self.objects.users.of(fleet, id))
     }
 
     /// Counts the certificates in a state.
@@ -125,7 +125,7 @@ impl Report {
         fn each((end, keys): (&i64, &BTreeSet<Key>)) -> impl Iterator<Item = (Key, i64)> {
             keys.iter().map(|key| (key.clone(), *end))
         }
-        let Certificates { by_expiry, now_s, .. } = &self.certificates;
+        let Certificates { by_expiry, now_s, .. } = &*self.certificates;
         let past = by_expiry.range(..*now_s).rev().flat_map(each).take(count);
         past.chain(by_expiry.range(*now_s..).flat_map(each).take(count)).collect()
     }
@@ -134,6 +134,7 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use translate::ObjectKind;
 
     use translate::{Draft, NamespacedName, Served};
 
@@ -146,7 +147,7 @@ mod tests {
 
     #[test]
     fn expiry_raises_a_warning_and_renewal_clears_it() {
-        let object = ObjectId::new("Ingress", NamespacedName::new("a", "web"));
+        let object = ObjectId::new(ObjectKind::Ingress, NamespacedName::new("a", "web"));
         let (findings, conditions, fleets, certificate_requests) = Default::default();
         let resources = [ending("tls", 0).0].into();
         let draft = Draft {

@@ -9,7 +9,7 @@ use status::{
     AgentStatus, BackendStatus, ConditionStatus, Document, Event, EventType, FileFindingStatus, FileStatus,
     FleetStatus, ListenerStatus, ObjectStatus, Overview, Served,
 };
-use translate::{BackendRef, Condition, FleetName, NamespacedName, ObjectId, Severity, reasons};
+use translate::{BackendRef, Condition, FleetName, NamespacedName, ObjectId, ObjectKind, Severity, reasons};
 
 use super::gateway_status::StatusContext;
 use super::liveness::backend_status;
@@ -19,13 +19,13 @@ use crate::fleets::Fleets;
 impl Report {
     /// Returns the status document without objects and backends, which are read in chunks.
     pub fn document(&self, now_us: u64) -> Document {
-        let files = self.files.iter().map(|(path, findings)| FileStatus {
+        let files = self.objects.files.iter().map(|(path, findings)| FileStatus {
             path: path.clone(),
             findings: findings.iter().map(file_finding).collect(),
         });
         Document {
             fleets: self.fleet_statuses(now_us),
-            paused: self.paused.clone(),
+            paused: self.objects.paused.clone(),
             files: files.collect(),
             ..Document::default()
         }
@@ -33,15 +33,16 @@ impl Report {
 
     /// Returns the overview, and the objects with warnings whose status the caller must add to it.
     pub fn overview(&self, now_us: u64) -> (Overview, Vec<ObjectId>) {
-        let mut others: BTreeSet<ObjectId> = self.faults.iter().chain(self.files_about.keys()).cloned().collect();
-        for (name, fleet) in &self.fleets {
+        let mut others: BTreeSet<ObjectId> =
+            self.objects.faults.iter().chain(self.objects.files_about.keys()).cloned().collect();
+        for (name, fleet) in &self.proxies.fleets {
             let listed = fleet.agents.values().flat_map(|agent| agent.not_live.keys().take(MAX_LISTED));
             let failed: BTreeSet<&String> = listed.chain(fleet.quarantined.keys()).collect();
-            others.extend(failed.into_iter().flat_map(|resource| self.users_of(name, resource)).cloned());
+            others.extend(failed.into_iter().flat_map(|resource| self.objects.users_of(name, resource)).cloned());
         }
         others.extend(self.users_of_expired().chain(self.acme.troubled()).cloned());
         let (mut refused, mut partly, mut warned) = (Vec::new(), Vec::new(), Vec::new());
-        for object in self.warned.union(&others) {
+        for object in self.objects.warned.union(&others) {
             match self.served(object) {
                 Served::Refused => refused.push(object),
                 Served::Partly => partly.push(object),
@@ -53,15 +54,21 @@ impl Report {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             leading: self.leads(),
             leader: self.leader_address().map(str::to_owned),
-            paused: self.paused.clone(),
+            paused: self.objects.paused.clone(),
             fleets: self.fleet_statuses(now_us),
             stale_reason: None,
-            objects: self.drafts.len(),
+            objects: self.objects.drafts.len(),
             troubled: unserved + warned.len() + self.unreadable_files().count(),
             unserved,
-            unavailable: self.empty_backends.len(),
-            unavailable_backends: self.empty_backends.iter().take(MAX_LISTED).map(ToString::to_string).collect(),
-            push_lag_us: self.lag_history.recent(now_us),
+            unavailable: self.objects.empty_backends.len(),
+            unavailable_backends: self
+                .objects
+                .empty_backends
+                .iter()
+                .take(MAX_LISTED)
+                .map(ToString::to_string)
+                .collect(),
+            push_lag_us: self.proxies.lag_history.recent(now_us),
             troubles: self.unreadable_files().take(MAX_LISTED).collect(),
         };
         let worst_first = refused.into_iter().chain(partly).chain(warned);
@@ -71,7 +78,7 @@ impl Report {
 
     /// Returns the leader's address if this replica is a follower and knows it.
     pub(crate) fn leader_address(&self) -> Option<&str> {
-        match &self.role {
+        match &*self.role {
             Some(Role::NotLeader { leader_address, .. }) => leader_address.as_deref(),
             _ => None,
         }
@@ -79,7 +86,7 @@ impl Report {
 
     /// Returns every fleet with its agents. A follower lists no agents.
     pub fn fleet_statuses(&self, now_us: u64) -> Vec<FleetStatus> {
-        let fleets = self.fleets.iter().map(|(fleet_name, fleet)| {
+        let fleets = self.proxies.fleets.iter().map(|(fleet_name, fleet)| {
             let agents = fleet.agents.iter().filter(|_| self.leads()).map(|(name, agent)| AgentStatus {
                 name: name.clone(),
                 node: agent.node().to_owned(),
@@ -112,12 +119,12 @@ impl Report {
         let listed = super::LISTED_KINDS.into_iter().flat_map(|kind| {
             let first = ObjectId::new(kind, NamespacedName::default());
             let from = Bound::Excluded(after.map_or(&first, |after| after.max(&first)).clone());
-            let objects = self.objects.range((from, Bound::Unbounded)).map(|(object, _)| object);
+            let objects = self.objects.sources.range((from, Bound::Unbounded)).map(|(object, _)| object);
             objects.take_while(move |object| object.kind() == kind).take(count)
         });
-        let drafts = self.drafts.range::<ObjectId, _>(range).map(|(object, _)| object);
-        let files = self.files_about.range::<ObjectId, _>(range).map(|(object, _)| object);
-        let faults = self.faults.range::<ObjectId, _>(range);
+        let drafts = self.objects.drafts.range::<ObjectId, _>(range).map(|(object, _)| object);
+        let files = self.objects.files_about.range::<ObjectId, _>(range).map(|(object, _)| object);
+        let faults = self.objects.faults.range::<ObjectId, _>(range);
         // The first `count` of the union are among the first `count` of each set.
         let mut next: BTreeSet<&ObjectId> = drafts.take(count).collect();
         next.extend(listed);
@@ -128,19 +135,20 @@ impl Report {
 
     /// Returns a pseudo-object for each file with a finding.
     pub fn file_objects(&self) -> Vec<ObjectStatus> {
-        self.files.iter().map(|(path, findings)| file_object(path, findings)).collect()
+        self.objects.files.iter().map(|(path, findings)| file_object(path, findings)).collect()
     }
 
     /// Returns the files with a finding that cannot be attributed to an object.
     pub(crate) fn unreadable_files(&self) -> impl Iterator<Item = ObjectStatus> {
-        let files = self.files.iter().filter(|(_, findings)| findings.iter().any(|finding| finding.object.is_none()));
+        let files =
+            self.objects.files.iter().filter(|(_, findings)| findings.iter().any(|finding| finding.object.is_none()));
         files.map(|(path, findings)| file_object(path, findings))
     }
 
     /// Returns up to `count` Service ports that sort after `after`.
     pub fn backends_after(&self, after: Option<&BackendRef>, count: usize) -> Vec<(BackendRef, BackendStatus)> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let next = self.backends.range::<BackendRef, _>(range).take(count);
+        let next = self.objects.backends.range::<BackendRef, _>(range).take(count);
         next.map(|(backend, members)| (backend.clone(), backend_status(backend, members))).collect()
     }
 
@@ -158,7 +166,7 @@ impl Report {
             acme: self.acme_statuses(object),
             ..ObjectStatus::default()
         };
-        let Some(draft) = self.drafts.get(object) else { return status };
+        let Some(draft) = self.objects.drafts.get(object) else { return status };
         let target = draft.gateway.as_ref().and_then(|_| self.status_targets.all.get(object));
         let written = target.and_then(|target| serde_json::from_str(&target.stored.status).ok()).unwrap_or_default();
         let context = StatusContext { desired, now_us, written: &written, names_laggards: false };
@@ -178,7 +186,7 @@ impl Report {
             };
             status.listeners.insert(listener.name.clone(), entry);
         }
-        if object.kind() == "Gateway" || status.addresses.is_empty() {
+        if object.kind() == ObjectKind::Gateway || status.addresses.is_empty() {
             status.addresses = gateway.addresses;
         }
         status
@@ -186,11 +194,12 @@ impl Report {
 
     /// Returns how much of an object is in the configuration, excluding quarantined resources.
     pub(crate) fn served(&self, object: &ObjectId) -> Served {
-        let Some(draft) = self.drafts.get(object).filter(|draft| !super::is_unused_policy(draft)) else {
-            return if self.active.contains_key(object) { Served::NotOurs } else { Served::Refused };
+        let Some(draft) = self.objects.drafts.get(object).filter(|draft| !super::objects::is_unused_policy(draft))
+        else {
+            return if self.objects.active.contains_key(object) { Served::NotOurs } else { Served::Refused };
         };
         let is_quarantined = |(fleet, id): &(FleetName, config::ResourceId)| {
-            self.fleets.get(fleet).is_some_and(|fleet| fleet.is_quarantined(id))
+            self.proxies.fleets.get(fleet).is_some_and(|fleet| fleet.is_quarantined(id))
         };
         let has_quarantined = draft.resources.iter().any(is_quarantined);
         let mut routes = draft.resources.iter().filter(|(_, id)| id.kind == config::Kind::Fragment);

@@ -1,7 +1,7 @@
 //! Derives an object's Events from its findings, its manifest files and the agents' rejections.
 
 use status::{CertificateStatus, Event, EventType, Expiry};
-use translate::{FleetName, ObjectId, Severity};
+use translate::{FleetName, ObjectId, ObjectKind, Severity};
 
 use super::Report;
 use super::provisioning::NotProvisioned;
@@ -29,7 +29,7 @@ impl Report {
     /// Returns the current Events of an object, without duplicates.
     pub fn events(&self, object: &ObjectId) -> Vec<Event> {
         let mut events = Vec::new();
-        let draft = self.drafts.get(object);
+        let draft = self.objects.drafts.get(object);
         for finding in draft.iter().flat_map(|draft| &draft.findings) {
             let kind = match finding.severity {
                 Severity::Warning => EventType::Warning,
@@ -38,21 +38,21 @@ impl Report {
             let message = finding.to_string();
             events.push(Event { kind, reason: finding.reason.to_owned(), message });
         }
-        if self.faults.contains(object) {
-            let reason = if self.active.contains_key(object) { FAULT } else { REJECTED };
+        if self.objects.faults.contains(object) {
+            let reason = if self.objects.active.contains_key(object) { FAULT } else { REJECTED };
             let message = "this object, or one that it refers to, crashed or hung the controller; it is quarantined and \
                            not served; edit it to retry, and please report this bug. After repeated crashes, edits and \
                            other objects of this kind in the namespace are quarantined too, and retried after 30 min";
             events.push(Event { kind: EventType::Warning, reason: reason.to_owned(), message: message.to_owned() });
         }
-        if object.kind() == "ProxyFleet"
+        if object.kind() == ObjectKind::ProxyFleet
             && let Some(Err(why)) =
                 self.status_targets.addresses.get(&FleetName::new(&object.key().namespace, &object.key().name))
         {
             let message = format!("spec.serviceName: {why}");
             events.push(Event { kind: EventType::Normal, reason: NO_ADDRESS.to_owned(), message });
         }
-        if object.kind() == "Gateway"
+        if object.kind() == ObjectKind::Gateway
             && let Some(NotProvisioned::Failed(why)) = self.not_provisioned(object.key())
         {
             let (reason, message) = (PROVISIONING_FAILED.to_owned(), why.to_owned());
@@ -69,11 +69,13 @@ impl Report {
 
     /// Returns Events for errors in the object's manifests. The object is rejected if no earlier version is active.
     fn file_events(&self, object: &ObjectId) -> Vec<Event> {
-        let active = self.active.contains_key(object);
-        let files = self.files_about.get(object).into_iter().flatten();
+        let active = self.objects.active.contains_key(object);
+        let files = self.objects.files_about.get(object).into_iter().flatten();
         files
-            .flat_map(|path| self.files.get(path).into_iter().flatten().map(move |finding| (path, finding)))
-            .filter(|(_, finding)| finding.object.as_ref().is_some_and(|about| ObjectId::from(about) == *object))
+            .flat_map(|path| self.objects.files.get(path).into_iter().flatten().map(move |finding| (path, finding)))
+            .filter(|(_, finding)| {
+                finding.object.as_ref().is_some_and(|about| ObjectId::of(about).as_ref() == Some(object))
+            })
             .map(|(path, finding)| {
                 let reason = if active { finding.reason } else { REJECTED };
                 let stays = if active { "; the last valid version stays active" } else { "" };

@@ -79,7 +79,7 @@ fn applied(not_applied: NotApplied, names_laggards: bool) -> Option<Condition> {
 impl Report {
     /// Returns the status of a Gateway API object, or `None` if it has no draft or is of another API.
     pub(crate) fn gateway_status(&self, object: &ObjectId, context: &StatusContext<'_>) -> Option<CompleteStatus<'_>> {
-        let draft = self.drafts.get(object)?;
+        let draft = self.objects.drafts.get(object)?;
         let gateway = draft.gateway.as_deref()?;
         let mut status = CompleteStatus {
             generation: gateway.generation,

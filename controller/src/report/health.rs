@@ -115,11 +115,12 @@ impl FleetReport {
 impl Report {
     /// Reevaluates all agents. Must be called periodically, because timeouts and lag produce no event.
     pub fn check_health(&mut self, now_us: u64) {
-        self.checked_us = now_us;
+        self.proxies.edit_silently().checked_us = now_us;
         if !self.leads() {
             return;
         }
-        for (fleet_name, fleet) in &mut self.fleets {
+        let mut is_news = false;
+        for (fleet_name, fleet) in &mut self.proxies.edit_silently().fleets {
             let mut agents = std::mem::take(&mut fleet.agents);
             agents.retain(|name, agent| {
                 // The fleet's history is bounded, so a lagging agent keeps its own timestamp.
@@ -135,11 +136,13 @@ impl Report {
                 }
                 let last_health = (state, fleet.behind_us(agent, now_us).map_or(0, rounded_seconds));
                 let stays = agent.connected || agent.pod.is_some() || now_us.saturating_sub(agent.last_seen_us) < ABSENT_RETENTION_US;
-                self.revision += u64::from(std::mem::replace(&mut agent.last_health, last_health) != last_health || !stays);
+                is_news |= agent.last_health != last_health || !stays;
+                agent.last_health = last_health;
                 stays
             });
             fleet.agents = agents;
         }
+        self.proxies.edit_if(is_news);
     }
 }
 
@@ -216,7 +219,7 @@ mod tests {
             report.check_health(now_us);
         }
         assert_eq!(states(&report, 500 * SECOND), [AgentState::Lagging, AgentState::Current]);
-        let oldest = report.fleets()[&fleet()].oldest_unacknowledged_us(Lane::Configuration, 500 * SECOND);
+        let oldest = report.proxies().fleets()[&fleet()].oldest_unacknowledged_us(Lane::Configuration, 500 * SECOND);
         assert_eq!(oldest, 500 * SECOND - SECOND / 5, "since generation 2");
     }
 

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use config::{HostName, Kind, PoolName, ResourceId};
 use proxy_api::admin::NotLive;
 use status::{AgentLiveness, AgentState, BackendStatus, Liveness, Served, Why, display_name};
-use translate::{BackendRef, Draft, FleetName, GatewayStatus, Members, NamespacedName, ObjectId, ParentDraft};
+use translate::{
+    BackendRef, Draft, FleetName, GatewayStatus, Members, NamespacedName, ObjectId, ObjectKind, ParentDraft,
+};
 
 use super::{Agent, FleetReport, Report};
 use crate::fleets::Fleets;
@@ -138,36 +140,39 @@ impl<'a> Requirements<'a> {
 impl Report {
     /// Returns the fleets of a draft or, for a policy, those of its ancestors or users.
     fn fleets_affected_by<'a>(&'a self, object: &ObjectId, draft: &'a Draft) -> BTreeSet<&'a FleetName> {
-        if object.kind() == "RoutePolicy" {
+        if object.kind() == ObjectKind::RoutePolicy {
             let ids = translate::route_policy_resources(object.key());
-            let is_user = |fleet: &&FleetName| ids.iter().any(|id| self.users.of(fleet, id).next().is_some());
-            return self.fleets.keys().filter(is_user).collect();
+            let is_user = |fleet: &&FleetName| ids.iter().any(|id| self.objects.users.of(fleet, id).next().is_some());
+            return self.proxies.fleets.keys().filter(is_user).collect();
         }
         let Some(GatewayStatus::Policy(ancestors)) = draft.gateway.as_ref().map(|gateway| &gateway.status) else {
             return draft.fleets.iter().collect();
         };
         let gateways = ancestors.iter().map(|ParentDraft { reference, .. }| {
             let key = NamespacedName::new(reference.namespace.as_deref().unwrap_or_default(), &reference.name);
-            ObjectId::new("Gateway", key)
+            ObjectId::new(ObjectKind::Gateway, key)
         });
-        gateways.flat_map(|gateway| self.fleets_of(&gateway)).collect()
+        gateways.flat_map(|gateway| self.objects.fleets_of(&gateway)).collect()
     }
 
     /// Returns the fleets on whose proxies an object must be live.
     pub(crate) fn fleets_needed_by(&self, object: &ObjectId) -> BTreeSet<&FleetName> {
-        self.drafts.get(object).map(|draft| self.fleets_affected_by(object, draft)).unwrap_or_default()
+        self.objects.drafts.get(object).map(|draft| self.fleets_affected_by(object, draft)).unwrap_or_default()
     }
 
     /// Returns the object's requirements in each of its fleets.
     fn requirements<'a>(&'a self, object: &'a ObjectId, desired: &'a Fleets) -> impl Iterator<Item = Requirements<'a>> {
-        let drafts = self.drafts.get(object).into_iter();
+        let drafts = self.objects.drafts.get(object).into_iter();
         let pairs = drafts
             .flat_map(move |draft| self.fleets_affected_by(object, draft).into_iter().map(move |name| (draft, name)));
         pairs.filter_map(move |(draft, name)| {
-            let fleet = self.fleets.get(name)?;
+            let fleet = self.proxies.fleets.get(name)?;
             let resources = draft.resources.iter().filter(|(of, _)| of == name).map(|(_, id)| id).collect();
             // These have no resources of their own but change those of others, so they need the newest generation.
-            let is_indirect = matches!(object.kind(), "GatewayClass" | "BackendTLSPolicy" | "RoutePolicy");
+            let is_indirect = matches!(
+                object.kind(),
+                ObjectKind::GatewayClass | ObjectKind::BackendTlsPolicy | ObjectKind::RoutePolicy
+            );
             let changed =
                 if is_indirect { Some(fleet.version.generation) } else { fleet.redrafted.get(object).copied() };
             let requirements = Requirements::new((name, fleet), resources, changed, desired);
@@ -205,7 +210,7 @@ impl Report {
                 None => format!("fleet {name} has no ready proxy"),
             }))
         };
-        let Some(fleet) = self.fleets.get(name) else { return no_proxy() };
+        let Some(fleet) = self.proxies.fleets.get(name) else { return no_proxy() };
         if let Some(id) = resources.iter().find(|id| fleet.is_quarantined(id)) {
             return Some(NotApplied::NotLive(format!("{} crashed a proxy and is quarantined", display_name(id))));
         }
@@ -238,10 +243,11 @@ impl Report {
 
     /// Counts the agents on which an object is live. Returns `None` on a follower.
     pub(crate) fn liveness(&self, object: &ObjectId, desired: &Fleets, now_us: u64) -> Option<Liveness> {
-        if !self.leads() || self.drafts.get(object).is_none_or(|draft| super::is_unused_policy(draft)) {
+        if !self.leads() || self.objects.drafts.get(object).is_none_or(|draft| super::objects::is_unused_policy(draft))
+        {
             return None;
         }
-        if object.kind() == "RoutePolicy" && self.fleets_needed_by(object).is_empty() {
+        if object.kind() == ObjectKind::RoutePolicy && self.fleets_needed_by(object).is_empty() {
             return None;
         }
         let (mut liveness, mut is_any_behind) = (Liveness::default(), false);
@@ -275,7 +281,7 @@ impl Report {
         desired: &Fleets,
         now_us: u64,
     ) -> Vec<AgentLiveness> {
-        let Some(fleet) = self.fleets.get(name) else { return Vec::new() };
+        let Some(fleet) = self.proxies.fleets.get(name) else { return Vec::new() };
         let member_version = sets.iter().filter_map(|set| desired.member_version_of(name, set)).max().unwrap_or(0);
         let resources = resources.iter().collect();
         let requirements =
@@ -298,7 +304,7 @@ impl Report {
 
     /// Returns whether the source has a version of the object that could not be activated.
     fn is_superseded(&self, object: &ObjectId) -> bool {
-        self.faults.contains(object) || self.files_about.contains_key(object)
+        self.objects.faults.contains(object) || self.objects.files_about.contains_key(object)
     }
 
     /// Returns whether waiting cannot make an object live everywhere. `any_rejections` is [`Report::has_rejections`].
@@ -312,16 +318,17 @@ impl Report {
     /// Names an unreadable manifest that may hold a newer version of the object or its backends.
     fn unreadable_dependency(&self, object: &ObjectId) -> Option<String> {
         let is_backend = |other: &&ObjectId| {
-            matches!(other.kind(), "Service" | "EndpointSlice") && other.key().namespace == object.key().namespace
+            matches!(other.kind(), ObjectKind::Service | ObjectKind::EndpointSlice)
+                && other.key().namespace == object.key().namespace
         };
-        let backend = self.files_about.keys().find(is_backend).map(ToString::to_string);
+        let backend = self.objects.files_about.keys().find(is_backend).map(ToString::to_string);
         backend.or_else(|| Some(self.unreadable_files().next()?.reference)).map(|what| format!("{what} cannot be read"))
     }
 
     /// Returns where an object is live and why not, or `None` if it has no status.
     pub fn why(&self, object: &ObjectId, watch_error: Option<String>, desired: &Fleets, now_us: u64) -> Option<Why> {
-        let is_listed = self.active.contains_key(object) && super::LISTED_KINDS.contains(&object.kind());
-        if !is_listed && !self.is_ours(object) {
+        let is_listed = self.objects.active.contains_key(object) && super::LISTED_KINDS.contains(&object.kind());
+        if !is_listed && !self.objects.is_ours(object) {
             return None;
         }
         let mut agents = Vec::new();
@@ -331,19 +338,19 @@ impl Report {
             }));
         }
         agents.sort_by_key(|agent| agent.live);
-        let resources = self.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
+        let resources = self.objects.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
         let backends = pools(resources.map(|(_, id)| id)).filter_map(|pool| {
             let backend = BackendRef::from(&pool);
-            Some(backend_status(&backend, self.backends.get(&backend)?))
+            Some(backend_status(&backend, self.objects.backends.get(&backend)?))
         });
-        let stale_reason = self.paused.clone().or(watch_error).or_else(|| self.unreadable_dependency(object));
+        let stale_reason = self.objects.paused.clone().or(watch_error).or_else(|| self.unreadable_dependency(object));
         let stale_reason = stale_reason.or_else(|| {
             let fleet = self.fleets_needed_by(object).into_iter().find(|fleet| self.awaits_pod_list(fleet, desired))?;
             Some(format!("the pods of fleet {fleet} have not been listed yet"))
         });
         Some(Why {
             object: self.object_status(object, desired, now_us),
-            generation: self.active.get(object).copied().unwrap_or(0),
+            generation: self.objects.active.get(object).copied().unwrap_or(0),
             live: stale_reason.is_none()
                 && self.is_fully_served(object)
                 && agents.first().is_some_and(|worst| worst.live),

@@ -72,15 +72,16 @@ impl Gauges {
         {
             series.clear();
         }
-        for (kind, count) in report.read(|report| report.object_counts().by_kind()) {
+        for (kind, count) in report.read(|report| report.objects().object_counts().by_kind()) {
             self.objects.of([&kind]).set(count as u64);
         }
-        let (findings, paused) = report.read(|report| (report.findings_by_reason(), report.paused().is_some()));
+        let (findings, paused) =
+            report.read(|report| (report.objects().findings_by_reason(), report.objects().paused().is_some()));
         for (reason, count) in findings {
             self.findings.of([reason]).set(count as u64);
         }
         self.set_refused(&report.read(|report| {
-            let refused = report.drafts.iter().filter(|(_, draft)| draft.served == Served::Refused);
+            let refused = report.objects.drafts.iter().filter(|(_, draft)| draft.served == Served::Refused);
             refused.map(|(object, _)| object.clone()).collect::<Vec<_>>()
         }));
         self.paused.set(paused.into());
@@ -114,7 +115,7 @@ impl Gauges {
             *count <= MAX_REFUSED_PER_NAMESPACE
         });
         for object in within_limit.take(MAX_REFUSED) {
-            self.refused.of([object.kind(), &object.key().namespace, &object.key().name]).set(1);
+            self.refused.of([object.kind().as_str(), &object.key().namespace, &object.key().name]).set(1);
         }
     }
 
@@ -136,6 +137,7 @@ impl Gauges {
         {
             let ages: Vec<_> = report.read(|report| {
                 report
+                    .proxies()
                     .fleets()
                     .iter()
                     .map(|(name, fleet)| (name.to_string(), fleet.oldest_unacknowledged_us(on_the_wire, now)))
@@ -167,13 +169,17 @@ impl Gauges {
 #[cfg(test)]
 mod tests {
     use status::AgentStatus;
+    use translate::ObjectKind;
 
     use super::*;
 
     #[test]
     fn refused_object_series_are_bounded_and_one_namespace_hides_no_other() {
         let object = |namespace: u32, name: u32| {
-            ObjectId::new("Ingress", translate::NamespacedName::new(format!("ns-{namespace}"), name.to_string()))
+            ObjectId::new(
+                ObjectKind::Ingress,
+                translate::NamespacedName::new(format!("ns-{namespace}"), name.to_string()),
+            )
         };
         let objects: Vec<_> = (0..500).map(|name| object(0, name)).chain((1..500).map(|ns| object(ns, 0))).collect();
         let mut registry = Registry::default();

@@ -61,7 +61,7 @@ impl FleetReport {
 impl Report {
     /// Logs the objects whose change has now reached all connected agents.
     pub(super) fn log_applied(&mut self, name: &FleetName, now_us: u64) {
-        let Some(fleet) = self.fleets.get_mut(name) else { return };
+        let Some(fleet) = self.proxies.edit_silently().fleets.get_mut(name) else { return };
         let Some((generation, since, objects)) = fleet.take_applied() else { return };
         let agents = fleet.agents.values().filter(|agent| agent.connected).count();
         let after_us = now_us.saturating_sub(since);
@@ -72,7 +72,7 @@ impl Report {
         // A rejected object has only claims, and its rejection is already logged.
         for object in objects
             .into_iter()
-            .filter(|object| self.drafts.get(object).is_some_and(|draft| draft.served != Served::Refused))
+            .filter(|object| self.objects.drafts.get(object).is_some_and(|draft| draft.served != Served::Refused))
         {
             let failing = self.rejection_events(&object);
             match failing.first() {

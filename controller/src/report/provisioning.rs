@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use translate::{Draft, GatewayStatus, Infrastructure, NamespacedName, ObjectId};
+use translate::{Draft, GatewayStatus, Infrastructure, NamespacedName, ObjectId, ObjectKind};
 
 use super::Report;
 
@@ -14,7 +14,7 @@ const DISABLED: &str = "the GatewayClass gives each Gateway its own proxies, but
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Provisioning {
     /// Whether the controller runs with `--provision-gateways`.
-    pub(crate) is_enabled: bool,
+    is_enabled: bool,
     /// What was last applied for each Gateway, and the error if that failed.
     results: HashMap<NamespacedName, (Arc<Infrastructure>, Option<String>)>,
 }
@@ -45,8 +45,13 @@ impl Provisioning {
 }
 
 impl Report {
+    /// Sets whether the controller runs with `--provision-gateways`.
+    pub(crate) fn enable_provisioning(&mut self, is_enabled: bool) {
+        self.provisioning.edit().is_enabled = is_enabled;
+    }
+
     fn infrastructure(&self, gateway: &NamespacedName) -> Option<&Arc<Infrastructure>> {
-        infrastructure_of(self.drafts.get(&ObjectId::new("Gateway", gateway.clone()))?)
+        infrastructure_of(self.objects.drafts.get(&ObjectId::new(ObjectKind::Gateway, gateway.clone()))?)
     }
 
     /// Records that `infrastructure` is applied, or why not. Has no effect if the Gateway has changed since.
@@ -56,17 +61,14 @@ impl Report {
             && self.infrastructure(gateway) == Some(infrastructure)
             && self.provisioning.results.get(gateway) != Some(&result)
         {
-            self.provisioning.results.insert(gateway.clone(), result);
-            self.status_targets.mark_dirty(&ObjectId::new("Gateway", gateway.clone()));
-            // Wakes its ListenerSets.
-            self.agent_revision += 1;
-            self.revision += 1;
+            self.provisioning.edit().results.insert(gateway.clone(), result);
+            self.status_targets.edit().mark_dirty(&ObjectId::new(ObjectKind::Gateway, gateway.clone()));
         }
     }
 
     /// Drops all results at the end of a leadership term.
     pub(crate) fn forget_provisioned(&mut self) {
-        self.provisioning.results.clear();
+        self.provisioning.edit().results.clear();
     }
 
     /// Returns the number of Gateways whose last provisioning failed.

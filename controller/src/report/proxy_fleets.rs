@@ -15,16 +15,15 @@ const MAX_NAMED_AGENTS: usize = 20;
 impl Report {
     /// Records the result of publishing the CA bundle.
     pub(crate) fn set_ca_bundles(&mut self, result: CaBundleStatus) {
-        if self.ca_bundles != result {
-            self.ca_bundles = result;
-            self.revision += 1;
+        if *self.ca_bundles != result {
+            *self.ca_bundles.edit() = result;
         }
     }
 
     /// Returns the status of every ProxyFleet as of the last health check, without `lastTransitionTime`.
     pub fn proxy_fleets(&self) -> Vec<(FleetName, ProxyFleetStatus)> {
-        let statuses = self.proxy_fleets.iter().filter_map(|id| {
-            let (draft, observed_generation) = (self.drafts.get(id)?, *self.active.get(id)?);
+        let statuses = self.objects.proxy_fleets.iter().filter_map(|id| {
+            let (draft, observed_generation) = (self.objects.drafts.get(id)?, *self.objects.active.get(id)?);
             let name = FleetName::new(&id.key().namespace, &id.key().name);
             let condition = |kind: &str, status, reason: &str, message: &str| FleetCondition {
                 kind: kind.to_owned(),
@@ -35,8 +34,12 @@ impl Report {
                 last_transition_time: String::new(),
             };
             // An invalid ProxyFleet has no agents and no generation.
-            let agent_summary =
-                self.fleets.get(&name).map(|fleet| fleet.agent_summary(self.checked_us)).unwrap_or_default();
+            let agent_summary = self
+                .proxies
+                .fleets
+                .get(&name)
+                .map(|fleet| fleet.agent_summary(self.proxies.checked_us))
+                .unwrap_or_default();
             let of_draft = draft.conditions.iter().map(|c| condition(c.kind, c.status, c.reason, &c.message));
             let of_bundle = self.ca_bundles.get(&*name.namespace).map(|result| match result {
                 Ok(()) => condition("CABundlePublished", true, "Published", "the CA bundle ConfigMap is up to date"),

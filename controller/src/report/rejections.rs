@@ -40,7 +40,7 @@ impl Report {
     /// Returns an agent's rejections for the status API.
     pub(super) fn rejections(&self, fleet: &FleetName, agent: &Agent) -> Vec<RefusedStatus> {
         let refused = |resource: String, code: &str, message| RefusedStatus {
-            objects: self.users_of(fleet, &resource).take(MAX_USERS).map(ToString::to_string).collect(),
+            objects: self.objects.users_of(fleet, &resource).take(MAX_USERS).map(ToString::to_string).collect(),
             resource,
             code: code.to_owned(),
             message,
@@ -65,14 +65,14 @@ impl Report {
     /// environment.
     pub(super) fn rejection_events(&self, object: &ObjectId) -> Vec<Event> {
         let mut events = Vec::new();
-        let Some(draft) = self.drafts.get(object) else { return events };
+        let Some(draft) = self.objects.drafts.get(object) else { return events };
         if draft.served == Served::Refused {
             // Only its claims were pushed, and a finding already gives the reason.
             return events;
         }
         let warning = |reason: &str, message| Event { kind: EventType::Warning, reason: reason.to_owned(), message };
         for (fleet, id) in &draft.resources {
-            let Some(fleet) = self.fleets.get(fleet) else { continue };
+            let Some(fleet) = self.proxies.fleets.get(fleet) else { continue };
             if fleet.quarantined.is_empty() && fleet.agents.values().all(|agent| agent.not_live.is_empty()) {
                 continue;
             }
@@ -102,16 +102,17 @@ impl Report {
 
     /// Returns whether any agent rejected anything. If not, callers can skip per-object checks.
     pub(crate) fn has_rejections(&self) -> bool {
-        let mut agents = self.fleets.values().flat_map(|fleet| fleet.agents.values());
+        let mut agents = self.proxies.fleets.values().flat_map(|fleet| fleet.agents.values());
         agents.any(|agent| agent.refused.is_some() || !agent.refused_sets.is_empty() || !agent.not_live.is_empty())
     }
 
     /// Logs the resources that became live or not live on an agent.
     pub(super) fn log_not_live(&self, name: &FleetName, agent_name: &str, old: &BTreeMap<String, NotLive>) {
-        let Some(agent) = self.fleets.get(name).and_then(|fleet| fleet.agents.get(agent_name)) else { return };
+        let Some(agent) = self.proxies.fleets.get(name).and_then(|fleet| fleet.agents.get(agent_name)) else { return };
         for (resource, entry) in &agent.not_live {
             if old.get(resource) != Some(entry) {
                 let objects: Vec<String> = self
+                    .objects
                     .users_of(name, resource)
                     .take(super::object_log::MAX_LOGGED_OBJECTS)
                     .map(ToString::to_string)

@@ -74,7 +74,7 @@ impl Report {
     /// Returns the hosts that an object names, even if it is not served, and its aliases or those of its listeners.
     fn hosts_of(&self, id: &ObjectId) -> BTreeSet<String> {
         let mut hosts = BTreeSet::new();
-        match self.objects.get(id).map(|object| &**object) {
+        match self.objects.sources.get(id).map(|object| &**object) {
             Some(Object::Ingress(ingress)) => {
                 hosts.extend(ingress.spec.rules.iter().filter_map(|rule| rule.host.as_deref().map(str::to_owned)));
             }
@@ -85,7 +85,7 @@ impl Report {
             },
             _ => {}
         }
-        let resources = self.drafts.get(id).into_iter().flat_map(|draft| &draft.resources);
+        let resources = self.objects.drafts.get(id).into_iter().flat_map(|draft| &draft.resources);
         let served = resources.filter(|(_, id)| id.kind == Kind::Host);
         let domains = served.filter_map(|(_, id)| HostName::from_name(&id.name).ok()).map(|host| host.domain);
         hosts.extend(domains.filter(|domain| *domain != Domain::any()).map(|domain| display_name(&domain)));

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use translate::{Addresses, ClusterState, FleetName, NamespacedName, ObjectId};
+use translate::{Addresses, ClusterState, FleetName, NamespacedName, ObjectId, ObjectKind};
 
 use super::Report;
-use crate::source::cluster::{KINDS, Stored};
+use crate::source::cluster::Stored;
 
 /// An object whose status the controller may write.
 #[derive(Clone, Debug)]
@@ -30,15 +30,15 @@ pub(crate) enum WriteQueue {
 
 impl WriteQueue {
     /// Returns the queue that writes the status of a kind.
-    pub(crate) fn of_status(kind: &str) -> WriteQueue {
+    pub(crate) fn of_status(kind: ObjectKind) -> WriteQueue {
         match kind {
-            "GatewayClass" | "Gateway" | "ListenerSet" => WriteQueue::Parents,
-            "Ingress" | "ProxyFleet" => WriteQueue::Others,
+            ObjectKind::GatewayClass | ObjectKind::Gateway | ObjectKind::ListenerSet => WriteQueue::Parents,
+            ObjectKind::Ingress | ObjectKind::ProxyFleet => WriteQueue::Others,
             _ => WriteQueue::Routes,
         }
     }
 
-    fn covers(self, kind: &str) -> bool {
+    fn covers(self, kind: ObjectKind) -> bool {
         self == WriteQueue::Others || self == WriteQueue::of_status(kind)
     }
 }
@@ -48,12 +48,12 @@ impl WriteQueue {
 struct DirtySet {
     objects: BTreeSet<ObjectId>,
     /// A cursor per kind: all later objects are dirty. This marks a whole kind in constant time.
-    kinds: BTreeMap<&'static str, NamespacedName>,
+    kinds: BTreeMap<ObjectKind, NamespacedName>,
 }
 
 impl DirtySet {
-    fn mark_kinds(&mut self, queue: WriteQueue, which: impl Fn(&str) -> bool) {
-        let kinds = KINDS.iter().map(|kind| kind.name).filter(|kind| queue.covers(kind) && which(kind));
+    fn mark_kinds(&mut self, queue: WriteQueue, which: impl Fn(ObjectKind) -> bool) {
+        let kinds = ObjectKind::ALL.into_iter().filter(|kind| queue.covers(*kind) && which(*kind));
         self.kinds.extend(kinds.map(|kind| (kind, NamespacedName::default())));
     }
 }
@@ -79,7 +79,7 @@ impl StatusTargets {
         }
     }
 
-    fn mark_kinds_dirty(&mut self, which: impl Fn(&str) -> bool) {
+    fn mark_kinds_dirty(&mut self, which: impl Fn(ObjectKind) -> bool) {
         self.dirty.iter_mut().for_each(|(queue, dirty)| dirty.mark_kinds(*queue, &which));
     }
 
@@ -95,66 +95,78 @@ impl Report {
     /// Records the API server's copy of an object, or its deletion. `state` must be published.
     pub(crate) fn set_stored(&mut self, object: &ObjectId, stored: Option<Arc<Stored>>, state: &ClusterState) {
         if let Some(stored) = stored {
-            self.status_targets.all.insert(object.clone(), StatusTarget { stored, is_translated: false });
+            self.status_targets
+                .edit_silently()
+                .all
+                .insert(object.clone(), StatusTarget { stored, is_translated: false });
             self.mark_published(object, state);
         } else {
-            self.status_targets.mark_dirty(object);
-            self.status_targets.all.remove(object);
+            let targets = self.status_targets.edit_silently();
+            targets.mark_dirty(object);
+            targets.all.remove(object);
         }
     }
 
     /// Records that an object is published in the version that `state` has.
     pub(crate) fn mark_published(&mut self, object: &ObjectId, state: &ClusterState) {
-        let Some(target) = self.status_targets.all.get_mut(object) else { return };
+        let targets = self.status_targets.edit_silently();
+        let Some(target) = targets.all.get_mut(object) else { return };
         let both = target.stored.object.as_ref().zip(state.object(object));
         target.is_translated = both.is_some_and(|(stored, known)| Arc::ptr_eq(stored, known) || stored == known);
-        self.status_targets.mark_dirty(object);
+        targets.mark_dirty(object);
     }
 
     /// Sets the addresses of the fleets.
     pub(crate) fn set_addresses(&mut self, addresses: BTreeMap<FleetName, Addresses>) {
-        let old = std::mem::replace(&mut self.status_targets.addresses, addresses);
-        let new = &self.status_targets.addresses;
+        if self.status_targets.addresses == addresses {
+            return;
+        }
+        let targets = self.status_targets.edit();
+        let old = std::mem::replace(&mut targets.addresses, addresses);
+        let new = &targets.addresses;
         let changed = old.keys().chain(new.keys()).filter(|fleet| old.get(fleet) != new.get(fleet));
         for gateway in changed.map(FleetName::gateway).collect::<BTreeSet<_>>() {
-            let targets = &mut self.status_targets;
             match gateway {
-                Some(gateway) => targets.mark_dirty(&ObjectId::new("Gateway", gateway)),
-                None => targets.mark_kinds_dirty(|kind| matches!(kind, "Ingress" | "ProxyFleet" | "Gateway")),
+                Some(gateway) => targets.mark_dirty(&ObjectId::new(ObjectKind::Gateway, gateway)),
+                None => targets.mark_kinds_dirty(|kind| {
+                    matches!(kind, ObjectKind::Ingress | ObjectKind::ProxyFleet | ObjectKind::Gateway)
+                }),
             }
-            targets.mark_kinds_dirty(|kind| kind == "ListenerSet");
-            self.revision += 1;
+            targets.mark_kinds_dirty(|kind| kind == ObjectKind::ListenerSet);
         }
     }
 
     /// Returns the addresses of an object's fleet, or `None` if no ProxyFleet declares the fleet.
     pub(crate) fn addresses_of(&self, object: &ObjectId) -> Option<&[String]> {
-        let addresses = self.status_targets.addresses.get(self.fleets_of(object).first()?)?;
+        let addresses = self.status_targets.addresses.get(self.objects.fleets_of(object).first()?)?;
         Some(addresses.as_deref().unwrap_or_default())
     }
 
     /// Marks the users of these resources (`kind/name`) as dirty.
     pub(crate) fn mark_users_dirty(&mut self, fleet: &FleetName, resources: &[String]) {
-        let users: Vec<_> = resources.iter().flat_map(|resource| self.users_of(fleet, resource)).cloned().collect();
-        users.iter().for_each(|user| self.status_targets.mark_dirty(user));
+        let users: Vec<_> =
+            resources.iter().flat_map(|resource| self.objects.users_of(fleet, resource)).cloned().collect();
+        for user in &users {
+            self.status_targets.edit_silently().mark_dirty(user);
+        }
     }
 
     /// Starts tracking dirty objects for a queue. All objects start out dirty.
     pub(crate) fn track_dirty(&mut self, queue: WriteQueue) {
-        self.status_targets.dirty.entry(queue).or_default().mark_kinds(queue, Stored::has_status);
+        self.status_targets.edit_silently().dirty.entry(queue).or_default().mark_kinds(queue, Stored::has_status);
     }
 
     /// Stops tracking dirty objects.
     pub(crate) fn forget_dirty(&mut self) {
-        self.status_targets.dirty.clear();
+        self.status_targets.edit_silently().dirty.clear();
     }
 
     /// Removes and returns a dirty object of a queue. It may have been deleted.
     pub(crate) fn pop_dirty(&mut self, queue: WriteQueue) -> Option<ObjectId> {
-        let dirty = self.status_targets.dirty.get_mut(&queue)?;
+        let targets = self.status_targets.edit_silently();
+        let dirty = targets.dirty.get_mut(&queue)?;
         while let Some((kind, after)) = dirty.kinds.pop_first() {
-            let next =
-                self.status_targets.all.range((Bound::Excluded(ObjectId::new(kind, after)), Bound::Unbounded)).next();
+            let next = targets.all.range((Bound::Excluded(ObjectId::new(kind, after)), Bound::Unbounded)).next();
             if let Some((object, _)) = next.filter(|(object, _)| object.kind() == kind) {
                 dirty.kinds.insert(kind, object.key().clone());
                 return Some(object.clone());

@@ -3,7 +3,7 @@
 
 use gateway_types::GROUP;
 use translate::objects::GatewayObjectSpec;
-use translate::{ForeignClass, GatewayDraft, GatewayStatus, NamespacedName, Object, ObjectId, Served};
+use translate::{ForeignClass, GatewayDraft, GatewayStatus, NamespacedName, Object, ObjectId, ObjectKind, Served};
 
 use super::Report;
 
@@ -13,35 +13,43 @@ const MAX_REFUSED_ROUTES: usize = 20;
 impl Report {
     /// Returns the first routes that are served nowhere although their hostnames admit a lowercase name.
     pub(crate) fn refused_routes(&self, name: &str) -> Vec<String> {
-        let admits = |id: &&ObjectId| match self.objects.get(id).map(|object| &**object) {
+        let admits = |id: &&ObjectId| match self.objects.sources.get(id).map(|object| &**object) {
             Some(Object::Gateway(object)) => object.hostnames().is_some_and(|all| status::hostnames_admit(all, name)),
             _ => false,
         };
-        let is_refused = |id: &&ObjectId| self.drafts.get(id).is_some_and(|draft| draft.served == Served::Refused);
-        self.warned.iter().filter(is_refused).filter(admits).take(MAX_REFUSED_ROUTES).map(ToString::to_string).collect()
+        let is_refused =
+            |id: &&ObjectId| self.objects.drafts.get(id).is_some_and(|draft| draft.served == Served::Refused);
+        self.objects
+            .warned
+            .iter()
+            .filter(is_refused)
+            .filter(admits)
+            .take(MAX_REFUSED_ROUTES)
+            .map(ToString::to_string)
+            .collect()
     }
 
     /// Returns why an Ingress or a Gateway API object is not this controller's, or `None` if it is.
     pub(super) fn unclaimed_reason(&self, id: &ObjectId) -> Option<String> {
-        let object = match &**self.objects.get(id)? {
-            Object::Ingress(ingress) if !self.drafts.contains_key(id) => {
-                return ForeignClass::of(self.classes.as_ref()?, ingress).map(|class| class.to_string());
+        let object = match &**self.objects.sources.get(id)? {
+            Object::Ingress(ingress) if !self.objects.drafts.contains_key(id) => {
+                return ForeignClass::of(self.objects.classes.as_ref()?, ingress).map(|class| class.to_string());
             }
             Object::Gateway(object) => object,
             _ => return None,
         };
         // In a manifest directory, a route or policy has a draft even without a parent.
         let is_orphan = |it: &GatewayDraft| matches!(&it.status, GatewayStatus::Route(parents) | GatewayStatus::Policy(parents) if parents.is_empty());
-        if self.drafts.get(id).is_some_and(|draft| !draft.gateway.as_deref().is_some_and(is_orphan)) {
+        if self.objects.drafts.get(id).is_some_and(|draft| !draft.gateway.as_deref().is_some_and(is_orphan)) {
             return None;
         }
-        let follow = |kind: &str, namespace: &str, name: &str| {
+        let follow = |kind: ObjectKind, namespace: &str, name: &str| {
             let key = NamespacedName::new(namespace, name);
             let (id, name) = (ObjectId::new(kind, key.clone()), key.to_string());
             let name = name.trim_start_matches('/');
             match self.unclaimed_reason(&id) {
                 Some(why) => format!("{kind} {name}: {why}"),
-                None if self.drafts.contains_key(&id) => format!("{kind} {name} does not admit it"),
+                None if self.objects.drafts.contains_key(&id) => format!("{kind} {name} does not admit it"),
                 None => format!("{kind} {name} does not exist or is not watched"),
             }
         };
@@ -50,18 +58,21 @@ impl Report {
             (GatewayObjectSpec::GatewayClass(class), _) => {
                 format!("it belongs to the controller {}", class.controller_name)
             }
-            (GatewayObjectSpec::Gateway(gateway), _) => follow("GatewayClass", "", &gateway.gateway_class_name),
+            (GatewayObjectSpec::Gateway(gateway), _) => {
+                follow(ObjectKind::GatewayClass, "", &gateway.gateway_class_name)
+            }
             (GatewayObjectSpec::ListenerSet(set), _) => {
-                follow("Gateway", set.parent_ref.namespace.as_deref().unwrap_or(own), &set.parent_ref.name)
+                follow(ObjectKind::Gateway, set.parent_ref.namespace.as_deref().unwrap_or(own), &set.parent_ref.name)
             }
             (_, Some([])) => "spec.parentRefs is empty".to_owned(),
             (_, Some(parents)) => {
                 let reasons = parents.iter().map(|parent| {
-                    match (parent.group.as_deref().unwrap_or(GROUP), parent.kind.as_deref().unwrap_or("Gateway")) {
-                        (GROUP, kind @ ("Gateway" | "ListenerSet")) => {
+                    let written = parent.kind.as_deref().unwrap_or("Gateway");
+                    match (parent.group.as_deref().unwrap_or(GROUP), ObjectKind::parse(written)) {
+                        (GROUP, Some(kind)) if kind.is_parent() => {
                             follow(kind, parent.namespace.as_deref().unwrap_or(own), &parent.name)
                         }
-                        (_, kind) => format!("{kind} {} is neither a Gateway nor a ListenerSet", parent.name),
+                        _ => format!("{written} {} is neither a Gateway nor a ListenerSet", parent.name),
                     }
                 });
                 reasons.collect::<Vec<_>>().join("; ")

@@ -28,7 +28,7 @@ impl StatusView {
         let mut after = None;
         let parts = std::iter::from_fn(move || {
             self.report.read(|report| {
-                let agents: usize = report.fleets().values().map(|fleet| fleet.agents.len()).sum();
+                let agents: usize = report.proxies().fleets().values().map(|fleet| fleet.agents.len()).sum();
                 let part = report.objects_after(after.as_ref(), (MAX_PAIRS / agents.max(1)).clamp(1, CHUNK));
                 after = Some(part.last()?.clone());
                 Some(part.iter().map(|object| map(report, object)).collect::<Vec<_>>())

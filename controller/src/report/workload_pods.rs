@@ -14,23 +14,23 @@ pub type WorkloadPods = BTreeMap<FleetName, (Option<Workload>, ExpectedPods)>;
 impl Report {
     /// Replaces the expected pods of all fleets. The first call declares that pods are watched.
     pub fn set_workload_pods(&mut self, new: WorkloadPods, now_us: u64) {
-        let old = self.workload_pods.take().unwrap_or_default();
+        let old = self.proxies.edit_silently().workload_pods.take().unwrap_or_default();
         for (fleet, (_, pods)) in new.iter().filter(|(fleet, entry)| old.get(*fleet) != Some(*entry)) {
             self.set_expected_pods(fleet, pods.clone(), now_us);
         }
-        self.workload_pods = Some(new);
+        self.proxies.edit_silently().workload_pods = Some(new);
     }
 
     /// Gives a fleet that was just added the pods that are already listed.
     pub(super) fn restore_workload_pods(&mut self, fleet: &FleetName) {
-        if let Some((_, pods)) = self.workload_pods.as_ref().and_then(|all| all.get(fleet)) {
-            self.set_expected_pods(fleet, pods.clone(), self.checked_us);
+        if let Some((_, pods)) = self.proxies.workload_pods.as_ref().and_then(|all| all.get(fleet)) {
+            self.set_expected_pods(fleet, pods.clone(), self.proxies.checked_us);
         }
     }
 
     /// Returns whether pods are watched, but those of the fleet's current workload have not been listed yet.
     pub(crate) fn awaits_pod_list(&self, fleet: &FleetName, desired: &Fleets) -> bool {
-        let Some(all) = &self.workload_pods else { return false };
+        let Some(all) = &self.proxies.workload_pods else { return false };
         let declared = desired.declared();
         let declared = declared.borrow();
         let wanted = declared.get(fleet).and_then(Declaration::consented_workload);
@@ -39,6 +39,7 @@ impl Report {
 
     /// Returns whether the proxies of a fleet become known only by connecting.
     pub(crate) fn lacks_expected_pods(&self, fleet: &FleetName) -> bool {
-        self.workload_pods.is_none() && self.fleets.get(fleet).is_some_and(|fleet| !fleet.has_expected_pods)
+        self.proxies.workload_pods.is_none()
+            && self.proxies.fleets.get(fleet).is_some_and(|fleet| !fleet.has_expected_pods)
     }
 }

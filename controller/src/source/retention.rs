@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use translate::objects::Budget;
-use translate::{Engine, Object, ObjectId};
+use translate::{Engine, Object, ObjectId, ObjectKind};
 
 /// Smaller objects would shrink no further.
 const DROPPED_BYTES_MIN: usize = 256;
@@ -53,8 +53,8 @@ pub struct Retention(Mutex<State>);
 
 impl Retention {
     /// Returns whether objects of a kind have data that can be dropped.
-    pub(super) fn applies_to(kind: &str) -> bool {
-        matches!(kind, "Secret" | "ConfigMap")
+    pub(super) fn applies_to(kind: ObjectKind) -> bool {
+        matches!(kind, ObjectKind::Secret | ObjectKind::ConfigMap)
     }
 
     /// Returns the object to store for a new version: `object` itself, or a copy without data.
@@ -95,13 +95,13 @@ impl Retention {
             ids.insert(id.clone());
         }
         let acme_namespace = engine.cluster().settings().acme_namespace.as_deref();
-        ids.retain(|id| id.kind() != "Secret" || Some(&*id.key().namespace) != acme_namespace);
+        ids.retain(|id| id.kind() != ObjectKind::Secret || Some(&*id.key().namespace) != acme_namespace);
 
         // What is no longer used goes first, because it makes room.
         let (mut used, unused): (BTreeSet<_>, BTreeSet<_>) = ids.into_iter().partition(|id| engine.refers_to(id));
         let namespaces: BTreeSet<&str> = used.iter().chain(&unused).map(|id| &*id.key().namespace).collect();
         let mut waiting = Vec::new();
-        if changed.iter().any(|id| id.kind().starts_with("ProxyFleet")) {
+        if changed.iter().any(|id| matches!(id.kind(), ObjectKind::ProxyFleet | ObjectKind::ProxyFleetTemplate)) {
             waiting.extend(state.accounts.values().flat_map(|account| &account.waiting).cloned());
         } else {
             let accounts = namespaces.into_iter().filter_map(|namespace| state.accounts.get(namespace));

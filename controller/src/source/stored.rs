@@ -6,7 +6,7 @@ use std::sync::Arc;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use translate::Object;
+use translate::{Object, ObjectKind};
 
 use super::version::Version;
 
@@ -65,10 +65,17 @@ struct Managed<'a> {
 
 impl Stored {
     /// Returns whether the controller writes the status of this kind.
-    pub fn has_status(kind: &str) -> bool {
-        matches!(kind, "Ingress" | "ProxyFleet" | "GatewayClass" | "Gateway" | "ListenerSet" | "BackendTLSPolicy")
-            || kind == "RoutePolicy"
-            || kind.ends_with("Route")
+    pub fn has_status(kind: ObjectKind) -> bool {
+        matches!(
+            kind,
+            ObjectKind::Ingress
+                | ObjectKind::ProxyFleet
+                | ObjectKind::GatewayClass
+                | ObjectKind::Gateway
+                | ObjectKind::ListenerSet
+                | ObjectKind::BackendTlsPolicy
+        ) || kind == ObjectKind::RoutePolicy
+            || kind.is_route()
     }
 
     /// Parses everything except [`Stored::object`]. Returns `None` if the metadata is invalid.

@@ -82,7 +82,7 @@ impl<'a> Driver<'a> {
         loop {
             let has_more = self.check_dirty(WriteQueue::Parents);
             changes.mark_unchanged();
-            let (revision, now_us) = (report.read(|report| report.agent_revision), report.now_us());
+            let (revision, now_us) = (report.read(|report| report.agent_revision()), report.now_us());
             if revision != seen && now_us >= wake_at_us {
                 seen = revision;
                 wake_at_us = now_us + self.queue.wake_waiting(now_us) * WAKE_PAUSE_US;
@@ -198,7 +198,7 @@ impl<'a> Driver<'a> {
 
     fn handle_response(&mut self, (key, write, response): Completion) {
         let (now_us, metrics) = (self.writer.report.now_us(), &self.writer.metrics);
-        let kind = if key.1 == Part::Events { "Event" } else { key.0.kind() };
+        let kind = if key.1 == Part::Events { "Event" } else { key.0.kind().as_str() };
         metrics.count(kind, response.as_ref().map_or_else(WriteError::as_str, |_| "written"));
         match (&write, &response) {
             (Write::Status(old, patch), _) => {

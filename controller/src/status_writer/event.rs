@@ -67,7 +67,7 @@ pub(super) fn object(about: &ObjectId, stored: &Stored, event: &Event, instance:
             "labels": { LABEL: FIELD_MANAGER },
         },
         "regarding": {
-            "apiVersion": stored.api_version, "kind": about.kind(), "namespace": namespace, "name": name,
+            "apiVersion": stored.api_version, "kind": about.kind().as_str(), "namespace": namespace, "name": name,
             "uid": stored.uid, "resourceVersion": stored.version.to_string(),
         },
         "type": event.kind, "reason": event.reason, "note": note, "action": "Serve", "eventTime": format!("{now:.6}"),
@@ -78,6 +78,7 @@ pub(super) fn object(about: &ObjectId, stored: &Stored, event: &Event, instance:
 #[cfg(test)]
 mod tests {
     use translate::NamespacedName;
+    use translate::ObjectKind;
 
     use super::*;
 
@@ -103,7 +104,7 @@ mod tests {
     fn a_thousand_rejections_merge_into_one_valid_event() {
         let events = merged((0..1_000).map(|agent| warning("NotLive", &format!("ééééé {agent}"))).collect());
         let [event] = &events[..] else { panic!("{} events", events.len()) };
-        let about = ObjectId::new("Ingress", NamespacedName::new("team", "a.".repeat(126) + "a"));
+        let about = ObjectId::new(ObjectKind::Ingress, NamespacedName::new("team", "a.".repeat(126) + "a"));
         let object = object(&about, &stored("u", 1), event, "one", Timestamp::UNIX_EPOCH);
         let name = object["metadata"]["name"].as_str().unwrap();
         assert!(name.len() <= 253 && !name.contains(".."), "{name}");

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use gateway_types::{GROUP, ParentReference};
 use serde_json::{Value, json};
-use translate::{Condition, GatewayStatus};
+use translate::{Condition, GatewayStatus, ObjectKind};
 
 use super::patch::merged;
 use crate::report::gateway_status::{APPLIED, CompleteStatus, list};
@@ -50,16 +50,18 @@ pub(super) struct GatewayPatch<'a> {
 impl GatewayPatch<'_> {
     /// Returns the patch for an object of `kind`, if one is needed. Without `status`, it removes what this controller
     /// wrote.
-    pub(super) fn to(&self, kind: &str, status: Option<&CompleteStatus<'_>>) -> Option<Value> {
+    pub(super) fn to(&self, kind: ObjectKind, status: Option<&CompleteStatus<'_>>) -> Option<Value> {
         let mut patch = match (kind, status) {
-            ("GatewayClass" | "Gateway" | "ListenerSet", Some(status)) => self.whole(status),
-            ("RoutePolicy", Some(status)) => {
+            (ObjectKind::GatewayClass | ObjectKind::Gateway | ObjectKind::ListenerSet, Some(status)) => {
+                self.whole(status)
+            }
+            (ObjectKind::RoutePolicy, Some(status)) => {
                 json!({ "conditions": self.conditions(self.current, &status.conditions, status.generation) })
             }
             // The controllerName of a class is immutable, and a RoutePolicy belongs to no class.
-            ("GatewayClass" | "RoutePolicy", None) => return None,
-            ("Gateway" | "ListenerSet", None) => self.reset()?,
-            ("BackendTLSPolicy", _) => self.shared(&ANCESTORS, status),
+            (ObjectKind::GatewayClass | ObjectKind::RoutePolicy, None) => return None,
+            (ObjectKind::Gateway | ObjectKind::ListenerSet, None) => self.reset()?,
+            (ObjectKind::BackendTlsPolicy, _) => self.shared(&ANCESTORS, status),
             _ => self.shared(&PARENTS, status),
         };
         let is_empty = |value: &Value| value.as_array().map_or(value.is_null(), Vec::is_empty);

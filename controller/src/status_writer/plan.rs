@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 use status::{Event, EventType};
 use translate::objects::ProxyFleetStatus;
-use translate::{FleetName, NamespacedName, Object, ObjectId, Served};
+use translate::{FleetName, NamespacedName, Object, ObjectId, ObjectKind, Served};
 
 use super::event::{self, EventId};
 use super::gateway_patch::GatewayPatch;
@@ -84,7 +84,7 @@ impl Plan {
     ) -> Vec<ObjectId> {
         let (mut before, mut changed) = (std::mem::take(&mut self.fleets), Vec::new());
         for (fleet, mut status) in statuses {
-            let fleet = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet.namespace, &fleet.name));
+            let fleet = ObjectId::new(ObjectKind::ProxyFleet, NamespacedName::new(&fleet.namespace, &fleet.name));
             let old = before.remove(&fleet);
             status.last_confirmed_time = old.as_ref().map(|old| old.last_confirmed_time.clone()).unwrap_or_default();
             if old.as_ref() != Some(&status) {
@@ -108,7 +108,7 @@ impl Plan {
 
     /// Returns the next write for a key.
     pub(super) fn action(&mut self, (object, part): &Key, snapshot: &Snapshot<'_>) -> Action<Write> {
-        let Some(target) = snapshot.report.status_targets.all.get(object) else {
+        let Some(target) = snapshot.report.status_targets().all.get(object) else {
             self.written_events.remove(object);
             self.ahead.remove(object);
             self.pruned.remove(object);
@@ -148,7 +148,7 @@ impl Plan {
         let stored = self.ahead.get(object).unwrap_or(&target.stored);
         let current: Value = serde_json::from_str(&stored.status).ok()?;
         let (report, now) = (snapshot.report, format!("{:.0}", snapshot.time));
-        let (draft, mut otherwise) = (report.drafts.get(object), Action::Nothing);
+        let (draft, mut otherwise) = (report.objects().drafts().get(object), Action::Nothing);
         let patch = match target.stored.object.as_deref().filter(|_| target.is_translated)? {
             Object::Ingress(_) => {
                 let ownership = match (draft.map(|draft| draft.served), report.addresses_of(object)) {
@@ -161,7 +161,7 @@ impl Plan {
             }
             Object::Gateway(_) => {
                 // A stuck proxy must not cause a write for each of thousands of unchanged routes.
-                let is_awaited = snapshot.is_recent(stored) || !object.kind().ends_with("Route");
+                let is_awaited = snapshot.is_recent(stored) || !object.kind().is_route();
                 let names_laggards = is_awaited && snapshot.awaited_us >= PARTLY_LIVE_AFTER_US;
                 let Snapshot { desired, now_us, controller, .. } = *snapshot;
                 let context = StatusContext { desired, now_us, written: &current, names_laggards };
@@ -185,11 +185,13 @@ impl Plan {
         snapshot: &Snapshot<'_>,
     ) -> Action<Write> {
         let report = snapshot.report;
-        let is_fleet = object.kind() == "ProxyFleet";
+        let is_fleet = object.kind() == ObjectKind::ProxyFleet;
         // An unreadable or untranslatable version is reported too.
-        let is_reportable = *is_translated || stored.object.is_none() || report.faults.contains(object);
+        let is_reportable = *is_translated || stored.object.is_none() || report.objects().is_quarantined(object);
         // A GatewayClass has no namespace for Events, and its conditions say everything.
-        if !(is_reportable && (is_fleet || report.drafts.contains_key(object))) || object.kind() == "GatewayClass" {
+        if !(is_reportable && (is_fleet || report.objects().drafts().contains_key(object)))
+            || object.kind() == ObjectKind::GatewayClass
+        {
             return Action::Nothing;
         }
         let is_new = |event: &Event| {
@@ -203,7 +205,7 @@ impl Plan {
         }
         let note = |reason: &str, message| Event { kind: EventType::Normal, reason: reason.to_owned(), message };
         let is_recent = snapshot.is_recent(stored) && is_new(&note(LIVE, String::new()));
-        if is_fleet || object.kind().ends_with("Policy") || !(is_recent && report.is_fully_served(object)) {
+        if is_fleet || object.kind().is_policy() || !(is_recent && report.is_fully_served(object)) {
             return Action::Nothing;
         }
         let liveness = report.liveness(object, snapshot.desired, snapshot.now_us).filter(|liveness| liveness.live > 0);

@@ -267,6 +267,7 @@ impl Queue {
 mod tests {
     use proptest::prelude::*;
     use translate::NamespacedName;
+    use translate::ObjectKind;
 
     use super::*;
 
@@ -278,7 +279,7 @@ mod tests {
     const WRITE: Action<()> = Action::Write(());
 
     fn key(namespace: impl ToString, name: u32) -> Key {
-        (ObjectId::new("Ingress", NamespacedName::new(namespace.to_string(), name.to_string())), Part::Status)
+        (ObjectId::new(ObjectKind::Ingress, NamespacedName::new(namespace.to_string(), name.to_string())), Part::Status)
     }
 
     #[test]

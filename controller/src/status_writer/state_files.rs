@@ -30,7 +30,7 @@ pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, saved_counts:
     let mut next = Instant::now();
     loop {
         let revision = *changed.borrow_and_update();
-        let count = status.report.read(|report| report.object_counts().clone());
+        let count = status.report.read(|report| report.objects().object_counts().clone());
         let mut is_unsaved = false;
         // Keep the previous counts until the initial sync.
         if status.fleets.is_published() && objects.as_ref() != Some(&count) {

@@ -9,7 +9,7 @@ use fake_apiserver::{Effect, Fault, Kind, Server, Verb};
 use proxy_api::admin::NotLive;
 use serde_json::{Value, json};
 use tokio_util::task::AbortOnDropHandle;
-use translate::{FleetName, NamespacedName, ObjectId, Settings};
+use translate::{FleetName, NamespacedName, ObjectId, ObjectKind, Settings};
 
 use super::*;
 use crate::deletion_guard::SavedCounts;
@@ -121,7 +121,7 @@ impl Fixture {
 }
 
 fn ingress() -> ObjectId {
-    ObjectId::new("Ingress", NamespacedName::new(&fleet().namespace, &fleet().name))
+    ObjectId::new(ObjectKind::Ingress, NamespacedName::new(&fleet().namespace, &fleet().name))
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
@@ -180,7 +180,8 @@ async fn a_new_leader_waits_for_agents_before_writing() {
 async fn the_same_rejection_from_twenty_agents_is_one_event() {
     let fixture = Fixture::start([]).await;
     until("all is written", || fixture.address() == "192.0.2.1" && fixture.depth() == 0).await;
-    let resource = fixture.publisher.report.read(|report| report.drafts[&ingress()].resources[0].1.to_string());
+    let resource =
+        fixture.publisher.report.read(|report| report.objects().drafts()[&ingress()].resources[0].1.to_string());
     let rejection = NotLive { resource, code: "invalid".to_owned(), message: "no".to_owned() };
     for agent in 0..20 {
         fixture.applies(&agent.to_string(), vec![rejection.clone()]);
@@ -195,7 +196,7 @@ async fn live_events_need_all_proxies_and_a_recent_change() {
     let fixture = Fixture::start([]).await;
     let next = |age_s, awaited_us| {
         fixture.publisher.report.read(|report| {
-            let written_s = report.status_targets.all[&ingress()].stored.spec_written_s;
+            let written_s = report.status_targets().all[&ingress()].stored.spec_written_s;
             let time = k8s_openapi::jiff::Timestamp::from_second(written_s + age_s).unwrap();
             let snapshot = plan::Snapshot {
                 report,
@@ -251,7 +252,7 @@ async fn a_stale_confirmation_is_replaced_by_one_write_that_changes_nothing_else
 async fn an_unchanged_fleet_is_confirmed_once_a_minute_even_if_the_crd_prunes_the_time() {
     let fixture = Fixture::start([]).await;
     fixture.term.set(None);
-    let object = ObjectId::new("ProxyFleet", NamespacedName::new(&fleet().namespace, &fleet().name));
+    let object = ObjectId::new(ObjectKind::ProxyFleet, NamespacedName::new(&fleet().namespace, &fleet().name));
     // Returns the seconds at which the status is written, if the API server drops the field `pruned`.
     let writes = |report: &Report, pruned: &str| {
         let (mut plan, mut written_s) = (plan::Plan::default(), Vec::new());

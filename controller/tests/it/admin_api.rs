@@ -23,7 +23,7 @@ use push::{Prefix, Version};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
-use translate::{FleetName, Settings};
+use translate::{FleetName, ObjectKind, Settings};
 
 /// The timeout for any awaited condition.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -141,7 +141,7 @@ impl Controller {
     }
 
     fn active_objects(&self) -> usize {
-        self.publisher.report.read(|report| report.object_counts().by_kind().values().sum())
+        self.publisher.report.read(|report| report.objects().object_counts().by_kind().values().sum())
     }
 
     fn generation(&self) -> u64 {
@@ -344,11 +344,15 @@ async fn a_missing_directory_pauses_updates_until_confirmed() {
     assert_eq!(controller.generation(), 1);
     assert!(controller.status().await["paused"].is_string());
     fs::rename(&away, &manifests).unwrap();
-    controller.until("updates resume", || controller.publisher.report.read(|report| report.paused().is_none())).await;
+    controller
+        .until("updates resume", || controller.publisher.report.read(|report| report.objects().paused().is_none()))
+        .await;
     assert_eq!(controller.generation(), 1, "restored before anything was lost");
     fs::rename(&manifests, &away).unwrap();
     controller
-        .until("updates are paused again", || controller.publisher.report.read(|report| report.paused().is_some()))
+        .until("updates are paused again", || {
+            controller.publisher.report.read(|report| report.objects().paused().is_some())
+        })
         .await;
     assert_eq!(controller.call("POST", "/v1/confirm", Value::Null).await.0, 200);
     assert_eq!(controller.generation(), 2);
@@ -748,7 +752,7 @@ impl Controller {
     fn hours_live(&self) -> [u64; 4] {
         let Publisher { report, fleets, .. } = &self.publisher;
         ["a", "b", "c", "d"].map(|name| {
-            let object = translate::ObjectId::new("Ingress", translate::NamespacedName::new("default", name));
+            let object = translate::ObjectId::new(ObjectKind::Ingress, translate::NamespacedName::new("default", name));
             let why = report.read(|locked| locked.why(&object, None, fleets, report.now_us())).unwrap();
             why.agents[0].for_ms.unwrap() / HOUR_MS
         })

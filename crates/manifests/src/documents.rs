@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 use serde_json::Value;
-use translate::{DecodeError, Object};
+use translate::{DecodeError, Object, ObjectKind};
 
 use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError, yaml};
 
@@ -24,7 +24,7 @@ pub struct Document {
 
 impl Document {
     /// Returns whether the document is of `kind`, or too malformed to rule that out.
-    pub(crate) fn may_be(&self, kind: &str) -> bool {
+    pub(crate) fn may_be(&self, kind: ObjectKind) -> bool {
         match &self.outcome {
             Outcome::Object(object) => object.kind() == kind,
             Outcome::Refused { object, .. } => object.as_ref().is_none_or(|object| object.kind == kind),

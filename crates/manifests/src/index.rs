@@ -385,7 +385,7 @@ impl Index {
             Outcome::Refused { object, message } => {
                 claims.findings.push(finding(object.as_deref().cloned(), INVALID, message.clone()));
                 match object {
-                    Some(object) => claims.kept.extend([ObjectId::from(&**object)]),
+                    Some(object) => claims.kept.extend(ObjectId::of(object)),
                     None => claims.keep_all = true,
                 }
                 return;

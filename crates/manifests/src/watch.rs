@@ -12,7 +12,7 @@ use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant, SystemTime};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use translate::{Change, Object, ObjectId};
+use translate::{Change, Object, ObjectId, ObjectKind};
 
 use crate::index::{Content, FileFinding, Filter, Index, UNREADABLE};
 use crate::inotify::{Event, Watcher};
@@ -63,7 +63,7 @@ pub struct Directory {
     root: PathBuf,
     watcher: Option<Watcher>,
     index: Index,
-    kind: Option<&'static str>,
+    kind: Option<ObjectKind>,
     settling: Option<Settling>,
     missing: bool,
     next_rescan: Option<Instant>,
@@ -97,7 +97,7 @@ impl Directory {
     }
 
     /// Discards objects of other kinds as soon as they are parsed.
-    pub fn only(self, kind: &'static str) -> Directory {
+    pub fn only(self, kind: ObjectKind) -> Directory {
         Directory { kind: Some(kind), ..self }
     }
 

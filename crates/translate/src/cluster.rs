@@ -11,7 +11,7 @@ use crate::detached_policies::DetachedPolicies;
 pub use crate::fleet_name::FleetName;
 use crate::objects::{
     ConfigMap, EndpointSlice, GatewayObject, GatewayObjectSpec, Ingress, IngressClass, Namespace, NamespacedName,
-    Object, ObjectId, ProxyFleet, Secret, Service,
+    Object, ObjectId, ObjectKind, ProxyFleet, Secret, Service,
 };
 use crate::owner_table::OwnerTable;
 pub use crate::settings::{BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, FleetSettings, INGRESS_CONTROLLER, Settings};
@@ -29,11 +29,11 @@ pub enum Change {
 }
 
 impl Change {
-    /// Returns the ID of the changed object, or `None` for a settings change.
+    /// Returns the ID of the changed object, or `None` for a settings change or an unsupported kind.
     pub fn object_id(&self) -> Option<ObjectId> {
         match self {
             Change::Put(object) => Some(object.id()),
-            Change::Delete(reference) => Some(reference.into()),
+            Change::Delete(reference) => ObjectId::of(reference),
             Change::Settings(_) => None,
         }
     }
@@ -120,7 +120,7 @@ impl ClusterState {
                 };
             }
             Change::Delete(reference) => {
-                let id = ObjectId::from(reference);
+                let Some(id) = ObjectId::of(reference) else { return };
                 self.unlink(id.kind(), id.key());
                 match self.table(id.kind()) {
                     Some(table) => table.remove(id.key()),
@@ -130,17 +130,17 @@ impl ClusterState {
         }
     }
 
-    fn table(&mut self, kind: &str) -> Option<&mut Objects> {
+    fn table(&mut self, kind: ObjectKind) -> Option<&mut Objects> {
         Some(match kind {
-            "Ingress" => &mut self.ingresses,
-            "IngressClass" => &mut self.classes,
-            "Service" => &mut self.services,
-            "EndpointSlice" => &mut self.slices,
-            "Secret" => &mut self.secrets,
-            "ConfigMap" => &mut self.config_maps,
-            "Namespace" => &mut self.namespaces,
-            "ProxyFleet" => &mut self.proxy_fleets,
-            "ProxyFleetTemplate" => &mut self.fleet_templates,
+            ObjectKind::Ingress => &mut self.ingresses,
+            ObjectKind::IngressClass => &mut self.classes,
+            ObjectKind::Service => &mut self.services,
+            ObjectKind::EndpointSlice => &mut self.slices,
+            ObjectKind::Secret => &mut self.secrets,
+            ObjectKind::ConfigMap => &mut self.config_maps,
+            ObjectKind::Namespace => &mut self.namespaces,
+            ObjectKind::ProxyFleet => &mut self.proxy_fleets,
+            ObjectKind::ProxyFleetTemplate => &mut self.fleet_templates,
             _ => return None,
         })
     }
@@ -155,9 +155,13 @@ impl ClusterState {
             Object::IngressClass(class) if is_default_class(class) => {
                 self.default_classes.insert(class.metadata.name().to_owned());
             }
-            Object::Gateway(class) if class.kind() == GATEWAY_CLASS => drop(self.gateway_classes.insert(object.id())),
-            Object::Gateway(gateway) if gateway.kind() == "Gateway" => drop(self.gateways.insert(object.id())),
-            Object::Gateway(policy) if policy.kind().ends_with("Policy") => {
+            Object::Gateway(class) if class.kind() == ObjectKind::GatewayClass => {
+                drop(self.gateway_classes.insert(object.id()))
+            }
+            Object::Gateway(gateway) if gateway.kind() == ObjectKind::Gateway => {
+                drop(self.gateways.insert(object.id()))
+            }
+            Object::Gateway(policy) if policy.kind().is_policy() => {
                 self.policies.or_default(&object.key().namespace).insert(object.id(), ());
             }
             Object::Gateway(grant) => {
@@ -169,25 +173,25 @@ impl ClusterState {
         }
     }
 
-    fn unlink(&mut self, kind: &str, key: &NamespacedName) {
-        if kind == "IngressClass" {
+    fn unlink(&mut self, kind: ObjectKind, key: &NamespacedName) {
+        if kind == ObjectKind::IngressClass {
             self.default_classes.remove(&*key.name);
         }
-        if kind == GATEWAY_CLASS {
+        if kind == ObjectKind::GatewayClass {
             self.gateway_classes.remove(&ObjectId::new(kind, key.clone()));
         }
-        if kind == "Gateway" {
+        if kind == ObjectKind::Gateway {
             self.gateways.remove(&ObjectId::new(kind, key.clone()));
         }
-        if kind.ends_with("Policy") {
+        if kind.is_policy() {
             self.policies.remove_nested(&key.namespace, &ObjectId::new(kind, key.clone()));
         }
-        if kind == "ReferenceGrant" {
+        if kind == ObjectKind::ReferenceGrant {
             let id = ObjectId::new(kind, key.clone());
             let pairs = self.gateway_object(&id).map(grant_pairs).unwrap_or_default();
             pairs.iter().for_each(|pair| self.grants.remove_nested(pair, &id));
         }
-        if kind == "EndpointSlice"
+        if kind == ObjectKind::EndpointSlice
             && let Some(service) = self.slice(key).and_then(EndpointSlice::service)
             && let Some(set) = self.slices_of.get_mut(&service)
         {
@@ -281,22 +285,22 @@ impl ClusterState {
 
     /// Looks up an object by reference.
     pub fn get(&self, reference: &ObjectRef) -> Option<&Arc<Object>> {
-        self.object(&reference.into())
+        self.object(&ObjectId::of(reference)?)
     }
 
     /// Looks up an object by ID.
     pub fn object(&self, id: &ObjectId) -> Option<&Arc<Object>> {
         let key = id.key();
         match id.kind() {
-            "Ingress" => self.ingresses.get(key),
-            "IngressClass" => self.classes.get(key),
-            "Service" => self.services.get(key),
-            "EndpointSlice" => self.slices.get(key),
-            "Secret" => self.secrets.get(key),
-            "ConfigMap" => self.config_maps.get(key),
-            "Namespace" => self.namespaces.get(key),
-            "ProxyFleet" => self.proxy_fleets.get(key),
-            "ProxyFleetTemplate" => self.fleet_templates.get(key),
+            ObjectKind::Ingress => self.ingresses.get(key),
+            ObjectKind::IngressClass => self.classes.get(key),
+            ObjectKind::Service => self.services.get(key),
+            ObjectKind::EndpointSlice => self.slices.get(key),
+            ObjectKind::Secret => self.secrets.get(key),
+            ObjectKind::ConfigMap => self.config_maps.get(key),
+            ObjectKind::Namespace => self.namespaces.get(key),
+            ObjectKind::ProxyFleet => self.proxy_fleets.get(key),
+            ObjectKind::ProxyFleetTemplate => self.fleet_templates.get(key),
             _ => self.gateway.get(id),
         }
     }
@@ -324,7 +328,7 @@ impl ClusterState {
     }
 
     pub(crate) fn gateway_class(&self, name: &str) -> Option<&GatewayObject> {
-        self.gateway_object(&ObjectId::new(GATEWAY_CLASS, NamespacedName::new("", name)))
+        self.gateway_object(&ObjectId::new(ObjectKind::GatewayClass, NamespacedName::new("", name)))
     }
 
     /// Returns the Gateways of all controllers, sorted.
@@ -344,7 +348,7 @@ impl ClusterState {
 
     /// Returns the RoutePolicies of a namespace, sorted by name.
     pub(crate) fn route_policies(&self, namespace: &str) -> Vec<&Arc<Object>> {
-        let ids = self.policies(namespace).filter(|id| id.kind() == "RoutePolicy");
+        let ids = self.policies(namespace).filter(|id| id.kind() == ObjectKind::RoutePolicy);
         ids.filter_map(|id| self.gateway.get(id)).collect()
     }
 
@@ -451,8 +455,6 @@ impl ClusterState {
         }
     }
 }
-
-const GATEWAY_CLASS: &str = "GatewayClass";
 
 /// Returns the source and target namespaces of a ReferenceGrant, each pair as one name.
 pub(crate) fn grant_pairs(grant: &GatewayObject) -> Vec<NamespacedName> {

@@ -12,7 +12,7 @@ use crate::gateway::{class, placement};
 use crate::ingress::claims::Registration;
 use crate::ingress::{admission, canary, hosts, output};
 use crate::model::{BackendRef, Draft, FleetConfig, HostKey, Served, ServicePool, SharedResources, Translation};
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::references::certificate::{self, CertificateState};
 use crate::references::files::Files;
 use crate::references::pool;
@@ -52,7 +52,7 @@ pub fn translate(cluster: &ClusterState) -> Translation {
         }
         output.backends.keys().for_each(|backend| add_backend(&mut translation, &stages, backend));
         let draft: Arc<Draft> = output.draft;
-        translation.drafts.insert(ObjectId::new("Ingress", key.clone()), draft);
+        translation.drafts.insert(ObjectId::new(ObjectKind::Ingress, key.clone()), draft);
     }
     fleet_outputs(cluster, &mut stages, &mut translation);
     serve_all(&stages, &mut translation);
@@ -172,7 +172,7 @@ fn admit_all(cluster: &ClusterState, stages: &mut Stages) {
         let Some(parsed) = stages.admitted_ingress(key) else { continue };
         stages.ingresses.or_default(key).parsed = Some(parsed);
     }
-    for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
+    for id in gateway_ids(cluster, |kind| kind.is_route()) {
         let Some(route) = stages.admitted_route(&id) else { continue };
         route.entries().iter().for_each(|entry| stages.gateway.claims.add(entry));
         route.policy_references().iter().for_each(|key| stages.filter_policies.count(&key.namespace, key, true));
@@ -240,7 +240,9 @@ fn fleet_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mut 
     for name in fleet_names(cluster, stages) {
         read_references(cluster, stages, fleet_reads(&name, stages.fleets.get(&name)));
         let (output, draft) = View::new(cluster, stages, &Unit::FleetOutput(name.clone())).fleet_output(&name);
-        translation.drafts.extend(draft.map(|draft| (ObjectId::new("ProxyFleet", name.key().clone()), draft)));
+        translation
+            .drafts
+            .extend(draft.map(|draft| (ObjectId::new(ObjectKind::ProxyFleet, name.key().clone()), draft)));
         output.iter().flat_map(|output| &output.backend).for_each(|backend| add_backend(translation, stages, backend));
         let (Some(output), Some(fleet)) = (output, translation.fleets.get_mut(&name)) else { continue };
         add_shared(fleet, stages, &output.shared);
@@ -259,12 +261,12 @@ fn serve_all(stages: &Stages, translation: &mut Translation) {
 }
 
 /// Returns the Gateway API objects of some kinds, sorted by kind and name.
-fn gateway_ids(cluster: &ClusterState, is_kind: impl Fn(&str) -> bool) -> Vec<ObjectId> {
+fn gateway_ids(cluster: &ClusterState, is_kind: impl Fn(ObjectKind) -> bool) -> Vec<ObjectId> {
     cluster.gateway_objects().map(|object| object.id()).filter(|id| is_kind(id.kind())).collect()
 }
 
 fn attach_all(cluster: &ClusterState, stages: &mut Stages) {
-    for id in gateway_ids(cluster, |kind| kind == "Gateway" || kind == "ListenerSet") {
+    for id in gateway_ids(cluster, ObjectKind::is_parent) {
         let Some(parent) = View::new(cluster, stages, &Unit::Parent(id.clone())).parse_parent(&id) else { continue };
         stages.gateway.index_ports(&parent, true);
         if let Some(fleet) = &parent.fleet {
@@ -272,7 +274,7 @@ fn attach_all(cluster: &ClusterState, stages: &mut Stages) {
         }
         stages.gateway.parents.insert(id, parent);
     }
-    for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
+    for id in gateway_ids(cluster, |kind| kind.is_route()) {
         let Some(route) = View::new(cluster, stages, &Unit::Route(id.clone())).attach_route(&id) else { continue };
         for scope in route.budget_scopes() {
             stages.request_admission(&scope, route.age(), Some(route.usage(&scope)));
@@ -288,7 +290,7 @@ fn prepared<'a>(cluster: &'a ClusterState, stages: &'a mut Stages, unit: Unit) -
 }
 
 fn compile_policies(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
-    let ids = gateway_ids(cluster, |kind| kind == "RoutePolicy");
+    let ids = gateway_ids(cluster, |kind| kind == ObjectKind::RoutePolicy);
     for namespace in ids.iter().map(|id| id.key().namespace.clone()).collect::<BTreeSet<_>>() {
         let mut policies = prepared(cluster, stages, Unit::Policies(namespace.clone())).compile_policies(&namespace);
         policies.find_auth_users(stages.filter_policies.get(&namespace));
@@ -301,14 +303,14 @@ fn compile_policies(cluster: &ClusterState, stages: &mut Stages, translation: &m
 }
 
 fn resolve_gateway_api(cluster: &ClusterState, stages: &mut Stages) {
-    for id in gateway_ids(cluster, |kind| kind == "Gateway" || kind == "ListenerSet") {
+    for id in gateway_ids(cluster, ObjectKind::is_parent) {
         let Some(resolved) = prepared(cluster, stages, Unit::Listeners(id.clone())).resolve_parent(&id) else {
             continue;
         };
         resolved.entries().for_each(|entry| stages.gateway.claims.add(entry));
         stages.gateway.resolved.insert(id, resolved);
     }
-    for id in gateway_ids(cluster, |kind| kind == "BackendTLSPolicy") {
+    for id in gateway_ids(cluster, |kind| kind == ObjectKind::BackendTlsPolicy) {
         let Some(policy) = prepared(cluster, stages, Unit::TlsPolicy(id.clone())).resolve_policy(&id) else { continue };
         stages.gateway.index_policy(&policy, true);
         stages.gateway.policies.insert(id.key().clone(), policy);
@@ -321,7 +323,7 @@ fn gateway_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mu
         add_shared(fleet, stages, &hosts.shared);
         fleet.resources.extend(hosts.resources.iter().map(|resource| (resource.id.clone(), resource.clone())));
     }
-    for id in gateway_ids(cluster, |kind| kind.ends_with("Route")) {
+    for id in gateway_ids(cluster, |kind| kind.is_route()) {
         let Some((output, fragments)) = prepared(cluster, stages, Unit::RouteOutput(id.clone())).route_output(&id)
         else {
             continue;
@@ -336,22 +338,25 @@ fn gateway_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mu
         translation.drafts.insert(id, Arc::clone(&output.draft));
     }
     // A Gateway counts its accepted ListenerSets, so they come first.
-    for id in gateway_ids(cluster, |kind| kind == "Gateway" || kind == "ListenerSet").into_iter().rev() {
+    for id in gateway_ids(cluster, ObjectKind::is_parent).into_iter().rev() {
         let Some(draft) = View::new(cluster, stages, &Unit::parent_status(id.clone())).parent_draft(&id) else {
             continue;
         };
-        if let Some(set) =
-            stages.gateway.parents.get(&id).filter(|_| id.kind() == "ListenerSet" && draft.served != Served::Refused)
+        if let Some(set) = stages
+            .gateway
+            .parents
+            .get(&id)
+            .filter(|_| id.kind() == ObjectKind::ListenerSet && draft.served != Served::Refused)
         {
             stages.gateway.attached_sets.or_default(&set.gateway_id()).insert(id.clone());
         }
         translation.drafts.insert(id, draft);
     }
-    for id in gateway_ids(cluster, |kind| kind == "BackendTLSPolicy") {
+    for id in gateway_ids(cluster, |kind| kind == ObjectKind::BackendTlsPolicy) {
         let draft = prepared(cluster, stages, Unit::PolicyStatus(id.clone())).policy_draft(&id);
         translation.drafts.extend(draft.map(|draft| (id, draft)));
     }
-    for id in gateway_ids(cluster, |kind| kind == "GatewayClass") {
+    for id in gateway_ids(cluster, |kind| kind == ObjectKind::GatewayClass) {
         let draft = class::draft(&View::new(cluster, stages, &Unit::ClassStatus(id.clone())), &id.key().name);
         translation.drafts.extend(draft.map(|draft| (id, draft)));
     }

@@ -59,7 +59,7 @@ pub use model::{
     GatewayDraft, GatewayPort, GatewayService, GatewayStatus, Infrastructure, ListenerDraft, Members, ParentDraft,
     Served, Severity, Translation, reasons,
 };
-pub use objects::{DecodeError, NamespacedName, Object, ObjectId, SecretBytes};
+pub use objects::{DecodeError, NamespacedName, Object, ObjectId, ObjectKind, SecretBytes};
 pub use owner_table::OwnerTable;
 pub use references::certificate::leaf_of;
 pub use references::pool::set_name;

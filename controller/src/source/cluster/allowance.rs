@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use translate::collections::Table;
-use translate::{NamespacedName, Object};
+use translate::{NamespacedName, Object, ObjectKind};
 
 use crate::source::retention::Retention;
 use crate::source::stored::Stored;
@@ -70,7 +70,7 @@ impl Allowance {
     fn size(&self, object: Option<&Object>) -> usize {
         // The data is left to `Retention`, so a certificate can always be renewed.
         let own = object.filter(|object| !Retention::applies_to(object.kind())).map_or(0, Object::size);
-        let status = if Stored::has_status(self.kind) { OBJECT_BYTES } else { 0 };
+        let status = if ObjectKind::parse(self.kind).is_some_and(Stored::has_status) { OBJECT_BYTES } else { 0 };
         OBJECT_BYTES + own.max(status)
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::ObjectRef;
-use translate::{Change, NamespacedName, Object, ObjectId};
+use translate::{Change, NamespacedName, Object, ObjectId, ObjectKind};
 
 use super::allowance::{Allowance, Refusal};
 use crate::source::retention::Retention;
@@ -291,7 +291,11 @@ impl<T: Watched> Cache<T> {
 
     /// Drops an object from the first list.
     fn displace(&mut self, key: NamespacedName, refusal: Refusal) {
-        self.retention.iter().for_each(|retention| retention.forget(&ObjectId::new(self.kind, key.clone())));
+        if let Some(retention) = &self.retention
+            && let Some(kind) = ObjectKind::parse(self.kind)
+        {
+            retention.forget(&ObjectId::new(kind, key.clone()));
+        }
         let Some(mut listed) = self.pending_list.remove(&key) else { return };
         let Refusal::Reported(why) = refusal else { return };
         listed.stored.iter_mut().for_each(|stored| Arc::make_mut(stored).object = None);
@@ -353,7 +357,7 @@ impl<T: Watched> Cache<T> {
                 let last = old.filter(|cached| cached.uid == uid).and_then(|cached| cached.object.clone());
                 // The addresses of an old EndpointSlice pass to the pods of other namespaces.
                 let is_slice =
-                    |last: &Arc<T>| T::translation_input(last).is_some_and(|it| it.kind() == "EndpointSlice");
+                    |last: &Arc<T>| T::translation_input(last).is_some_and(|it| it.kind() == ObjectKind::EndpointSlice);
                 (last.filter(|last| !is_slice(last)), Some(why.into_boxed_str()))
             }
         };

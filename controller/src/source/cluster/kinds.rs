@@ -1,5 +1,7 @@
 //! Lists the watched kinds with their API groups and versions.
 
+use translate::ObjectKind;
+
 /// A group of kinds that are enabled together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
@@ -31,6 +33,11 @@ pub struct Kind {
 }
 
 impl Kind {
+    /// Returns the kind, if translation reads it.
+    pub fn object_kind(&self) -> Option<ObjectKind> {
+        ObjectKind::parse(self.name)
+    }
+
     /// Returns the `apiVersion`, such as `networking.k8s.io/v1` or `v1`.
     pub fn api_version(&self, version: &str) -> String {
         if self.group.is_empty() { version.to_owned() } else { format!("{}/{version}", self.group) }

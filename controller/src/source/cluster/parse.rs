@@ -11,7 +11,7 @@ use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use translate::objects::LAST_APPLIED;
-use translate::{NamespacedName, Object};
+use translate::{NamespacedName, Object, ObjectKind};
 use zeroize::Zeroizing;
 
 use super::cache::{Item, ObjectVersion, Watched};
@@ -184,8 +184,11 @@ fn item<T: Decode>(type_meta: &TypeMeta, json: &str) -> Result<Item<T>, Failure>
     let ObjectVersion { key, uid, version } = object_version(metadata)?;
     let decode = |json: &str| T::decode(type_meta.kind, &type_meta.api_version, json);
     let object = decode(json).or_else(|_| decode(&truncate_nesting(json)))?;
-    let stored =
-        Stored::has_status(type_meta.kind).then(|| Stored::read(&type_meta.api_version, json)).flatten().map(Arc::new);
+    let stored = ObjectKind::parse(type_meta.kind)
+        .is_some_and(Stored::has_status)
+        .then(|| Stored::read(&type_meta.api_version, json))
+        .flatten()
+        .map(Arc::new);
     Ok(Item { key, uid, version, written, object, stored })
 }
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use translate::Change;
+use translate::{Change, ObjectKind};
 
 use super::kind_watch::KindWatch;
 use super::types::{Moment, Output, State};
@@ -34,12 +34,12 @@ pub(super) struct PolicyGate {
 impl PolicyGate {
     /// Returns whether `kind` has to wait at the gate.
     pub(super) fn applies_to(kind: &str) -> bool {
-        kind.ends_with("Route")
+        ObjectKind::parse(kind).is_some_and(ObjectKind::is_route)
     }
 
     /// Returns whether the absence of an object of `kind` can weaken the protection of routes.
     pub(super) fn is_policy(kind: &str) -> bool {
-        matches!(kind, "BackendTLSPolicy" | "RoutePolicy")
+        ObjectKind::parse(kind).is_some_and(ObjectKind::is_policy)
     }
 
     /// Makes routes wait for one more watch of policies.

@@ -13,7 +13,7 @@ use manifests::FileFinding;
 use rustix::event::{EventfdFlags, eventfd};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
-use translate::{Change, NamespacedName, ObjectId};
+use translate::{Change, NamespacedName, ObjectId, ObjectKind};
 
 use super::allowance::Allowance;
 use super::cache::reference;
@@ -90,7 +90,7 @@ impl WatchSettings {
             };
             let scope = |namespace| Scope { kind, namespace, selector: selector.clone(), field_selector: None };
             // Two watches of one object could deliver its versions out of order.
-            let apart = self.acme_namespace.as_ref().filter(|_| kind.name == "Secret");
+            let apart = self.acme_namespace.as_ref().filter(|_| kind.name == ObjectKind::Secret);
             if kind.namespaced && !self.namespaces.is_empty() {
                 let namespaces = self.namespaces.iter().filter(|namespace| Some(*namespace) != apart);
                 scopes.extend(namespaces.map(|namespace| scope(Some(namespace.as_str().into()))));
@@ -168,17 +168,21 @@ impl Cluster {
             let mut gate = PolicyGate::applies_to(scope.kind.name).then(|| gate.clone());
             let (control, mut controls) = watch::channel(Control::default());
             let kind = scope.kind.name;
-            let longest = if Declared::depends_on(scope.kind.name) { Timing::SHORT_WATCH_S } else { u32::MAX };
+            let longest = if scope.kind.object_kind().is_some_and(Declared::depends_on) {
+                Timing::SHORT_WATCH_S
+            } else {
+                u32::MAX
+            };
             let timing = Timing { watch_s: settings.timing.watch_s.min(longest), ..settings.timing };
             let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
             let is_namespaced = scope.kind.namespaced;
             let mut watcher = Watcher::new(connections.clone(), scope, timing);
             // The controller itself reads the Secrets of ACME.
-            let is_acme = place.0 == "Secret" && settings.acme_namespace.as_ref() == Some(&place.1);
+            let is_acme = place.0 == ObjectKind::Secret && settings.acme_namespace.as_ref() == Some(&place.1);
             if is_namespaced && !is_acme {
                 watcher.kind.cache.allowance = Some(Allowance::new(kind, settings.memory_bytes));
             }
-            if Retention::applies_to(place.0) && !is_acme {
+            if ObjectKind::parse(place.0).is_some_and(Retention::applies_to) && !is_acme {
                 reloaders.insert(place.clone(), watcher.retain_with(&retention));
             }
             let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
@@ -317,7 +321,8 @@ impl Cluster {
                 Some(Batch { part, findings, ..Batch::default() })
             }
             Output::Stored(stored) => {
-                let stored = stored.into_iter().map(|(key, stored)| (ObjectId::new(part, key), stored)).collect();
+                let kind = ObjectKind::parse(part)?;
+                let stored = stored.into_iter().map(|(key, stored)| (ObjectId::new(kind, key), stored)).collect();
                 Some(Batch { part, stored, ..Batch::default() })
             }
             Output::Synced(_) => None,
@@ -337,7 +342,7 @@ impl Cluster {
 
     /// Requests that an object is read again. It arrives as a change.
     pub(in crate::source) fn reload(&self, id: &ObjectId) {
-        let kind = if id.kind() == "Secret" { "Secret" } else { "ConfigMap" };
+        let kind = id.kind().as_str();
         let watch_of = |namespace: &str| self.reloaders.get(&(kind, namespace.to_owned()));
         if let Some(watch) = watch_of(&id.key().namespace).or_else(|| watch_of("")) {
             // Fails only if the watch task has exited, which ends the controller.
@@ -383,5 +388,5 @@ fn finding(kind: &'static str, key: &NamespacedName, why: Option<String>) -> (Pa
 pub(crate) fn finding_object(path: &Path) -> Option<ObjectId> {
     let (kind, key) = path.to_str()?.split_once('/')?;
     let (namespace, name) = key.split_once('/')?;
-    Some(ObjectId::from(&reference(kind, &NamespacedName::new(namespace, name))))
+    ObjectId::of(&reference(kind, &NamespacedName::new(namespace, name)))
 }

@@ -1,6 +1,7 @@
 //! Tests the status of Gateway API objects against the fake API server, with agents that acknowledge on command.
 
 use fake_apiserver::changes::SAMPLES;
+use translate::ObjectKind;
 
 use super::*;
 use crate::report::ProxyPod;
@@ -98,9 +99,9 @@ impl Fixture {
     }
 
     /// Returns a proxy's report that it cannot serve the first resource of this kind that an object uses.
-    fn failure(&self, kind: &str, name: &str, of: config::Kind) -> NotLive {
+    fn failure(&self, kind: ObjectKind, name: &str, of: config::Kind) -> NotLive {
         let object = ObjectId::new(kind, NamespacedName::new(&fleet().namespace, name));
-        let resources = self.publisher.report.read(|report| report.drafts[&object].resources.clone());
+        let resources = self.publisher.report.read(|report| report.objects().drafts()[&object].resources.clone());
         let resource = resources.iter().find(|(_, id)| id.kind == of).unwrap().1.to_string();
         NotLive { resource, code: "invalid".to_owned(), message: "bad regex".to_owned() }
     }
@@ -130,7 +131,7 @@ async fn programmed_waits_for_every_ready_proxy_and_then_stays_for_the_generatio
     fixture.until_programmed("False Pending 2", "not acknowledged by a, b, c").await;
     ["a", "b", "c"].into_iter().for_each(|agent| fixture.applies(agent, Vec::new()));
     fixture.until_programmed("True Programmed 2", "").await;
-    fixture.applies("c", vec![fixture.failure("Gateway", "gate", config::Kind::Host)]);
+    fixture.applies("c", vec![fixture.failure(ObjectKind::Gateway, "gate", config::Kind::Host)]);
     fixture.until_programmed("False Invalid 2", "bad regex").await;
     let listeners = fixture.gateway()["listeners"].clone();
     assert_eq!([0, 1].map(|at| summary(&listeners[at], "Programmed")), ["False Invalid 2", "True Programmed 2"]);
@@ -161,7 +162,7 @@ async fn a_rejection_appears_only_on_its_route_and_a_healthy_route_costs_one_wri
     let elsewhere =
         NotLive { resource: "listener/tcp/9".to_owned(), code: "port_taken".to_owned(), message: String::new() };
     fixture.applies("a", vec![elsewhere]);
-    fixture.applies("b", vec![fixture.failure("HTTPRoute", "bad", config::Kind::Fragment)]);
+    fixture.applies("b", vec![fixture.failure(ObjectKind::HttpRoute, "bad", config::Kind::Fragment)]);
     until("the route has the condition", || summary(&parent("bad"), APPLIED) == "False NotLive 1").await;
     let message = condition(&parent("bad"), APPLIED)["message"].to_string();
     assert!(message.contains("b: fragment/") && message.contains("bad regex"), "{message}");
@@ -205,7 +206,7 @@ async fn foreign_entries_and_transition_times_are_kept_and_ours_are_removed() {
     assert_eq!((&status["conditions"][0], &status["addresses"]), (&old("example.com/Audited"), &Value::Null));
     assert_eq!(condition(&status, "Programmed")["status"], "Unknown");
     assert_eq!(fixture.status("Gateway", "others"), others["status"]);
-    let route = ObjectId::new("HTTPRoute", NamespacedName::new(&fleet().namespace, "shared"));
+    let route = ObjectId::new(ObjectKind::HttpRoute, NamespacedName::new(&fleet().namespace, "shared"));
     let why = fixture.publisher.report.read(|report| report.why(&route, None, &fixture.publisher.fleets, 0)).unwrap();
     let wanted = "Gateway scalws/gate: GatewayClass ours does not exist or is not watched; \
         Gateway scalws/missing does not exist or is not watched";
@@ -219,7 +220,7 @@ async fn classes_listener_sets_and_policies_get_a_status_without_a_new_translati
     let validation = json!({ "hostname": "web.test", "wellKnownCACertificates": "System" });
     let policy = object("BackendTLSPolicy", "tls", json!({ "targetRefs": [target], "validation": validation }));
     let fixture = Fixture::with([gateway(&["one"]), route("r", &["gate"]), set, policy], []).await;
-    let objects = || fixture.publisher.report.read(|report| report.objects.clone());
+    let objects = || fixture.publisher.report.read(|report| report.objects().sources().clone());
     let before = objects();
     ["a", "b"].into_iter().for_each(|agent| fixture.applies(agent, Vec::new()));
     let ancestor = || fixture.status("BackendTLSPolicy", "tls")["ancestors"][0].clone();
@@ -256,7 +257,7 @@ async fn a_route_policy_gets_conditions_and_is_live_where_it_is_used() {
         .await;
     fixture.applies("a", Vec::new());
     let live = |name: &str| {
-        let id = ObjectId::new("RoutePolicy", NamespacedName::new(&fleet().namespace, name));
+        let id = ObjectId::new(ObjectKind::RoutePolicy, NamespacedName::new(&fleet().namespace, name));
         fixture
             .publisher
             .report
@@ -283,8 +284,8 @@ async fn a_gateway_does_not_wait_behind_its_routes() {
     }
     assert!(fixture.status("HTTPRoute", "r0").is_null());
     // Publishing a resource visits all objects that use it.
-    let first = ObjectId::new("HTTPRoute", NamespacedName::new(&fleet().namespace, "r0"));
-    for (fleet, id) in fixture.publisher.report.read(|report| report.drafts[&first].resources.clone()) {
+    let first = ObjectId::new(ObjectKind::HttpRoute, NamespacedName::new(&fleet().namespace, "r0"));
+    for (fleet, id) in fixture.publisher.report.read(|report| report.objects().drafts()[&first].resources.clone()) {
         assert_eq!(fixture.publisher.fleets.generation_of(&fleet, &id), Some(1), "new routes published {id} again");
     }
 }
@@ -294,10 +295,10 @@ async fn lagging_proxies_are_named_after_ten_seconds_and_a_pruned_patch_is_not_r
     let fixture = Fixture::with([gateway(&["one"]), route("r", &["gate"])], []).await;
     fixture.term.set(None);
     fixture.applies("a", Vec::new());
-    let route = ObjectId::new("HTTPRoute", NamespacedName::new(&fleet().namespace, "r"));
+    let route = ObjectId::new(ObjectKind::HttpRoute, NamespacedName::new(&fleet().namespace, "r"));
     let next = |plan: &mut plan::Plan, age_s, awaited_us| {
         fixture.publisher.report.read(|report| {
-            let written_s = report.status_targets.all[&route].stored.spec_written_s;
+            let written_s = report.status_targets().all[&route].stored.spec_written_s;
             let time = k8s_openapi::jiff::Timestamp::from_second(written_s + age_s).unwrap();
             let (desired, now_us) = (&fixture.publisher.fleets, fixture.publisher.report.now_us());
             let snapshot =

@@ -218,7 +218,7 @@ async fn endpoint_updates_are_published_while_deletions_are_paused() {
         server.abort_watches(Some(INGRESSES));
         server.faults.add(Fault::of(INGRESSES, Effect::EmptyList));
     });
-    let is_paused = |c: &Controller| c.publisher.report.read(|report| report.paused().is_some());
+    let is_paused = |c: &Controller| c.publisher.report.read(|report| report.objects().paused().is_some());
     controller.until("updates are paused", async |c| is_paused(c)).await;
     let members = |c: &Controller| c.publisher.fleets.debug_config()["fleets"][0]["memberRoot"].clone();
     let before = members(&controller);
@@ -246,7 +246,10 @@ async fn an_empty_list_after_an_outage_deletes_nothing() {
     });
     controller.until("the deletions are held back", async |c| c.paused().await.is_some()).await;
     assert_eq!(controller.objects().await, before);
-    assert!(controller.publisher.report.read(|report| report.paused().is_none()), "nothing else waits for so few");
+    assert!(
+        controller.publisher.report.read(|report| report.objects().paused().is_none()),
+        "nothing else waits for so few"
+    );
     let paused = controller.paused().await.unwrap();
     assert!(paused.contains("the API server has no Ingress objects left"), "{paused}");
     controller.api.with(|server| {
@@ -377,7 +380,9 @@ async fn a_short_first_list_from_another_cluster_waits_for_confirmation() {
     (0..20).for_each(|number| controller.remove("configmaps", &format!("n{number}")));
     assert!(controller.api.with(|server| server.remove("namespaces", "", "kube-system")));
     let controller = controller.again(&settings());
-    controller.until("updates are paused", async |c| c.publisher.report.read(|report| report.paused().is_some())).await;
+    controller
+        .until("updates are paused", async |c| c.publisher.report.read(|report| report.objects().paused().is_some()))
+        .await;
     assert!(!controller.publisher.fleets.is_published());
     let paused = controller.worker.catch_up().await.unwrap_err();
     assert!(paused.contains("the API server has only 3 of 23 ConfigMap objects"), "{paused}");

@@ -145,7 +145,7 @@ async fn catching_up_ends_while_objects_change_all_the_time() {
 fn the_generated_changes_cover_every_watched_kind() {
     for sample in &SAMPLES {
         let [one, other] = [1, 2].map(|number| Object::from_value(sample.object("a", number)).unwrap());
-        assert_eq!(one.kind(), sample.kind);
+        assert_eq!(one.kind().as_str(), sample.kind);
         assert_ne!(one, other, "an edit of a {} has to be seen", sample.kind);
     }
     let watches: BTreeSet<_> = KINDS.iter().map(|kind| kind.name).collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use translate::{NamespacedName, ObjectId, ServiceHost, is_private_name};
+use translate::{NamespacedName, ObjectId, ObjectKind, ServiceHost, is_private_name};
 
 use super::backend_tls::BACKEND_TLS;
 use super::ingress::NginxIngress;
@@ -81,7 +81,7 @@ pub(super) fn allow_external_names(inventory: &Inventory, nginx: &Nginx, plan: &
     ingresses.retain(|ingress| {
         let mut names = ingress.services().map(|service| &*service.name).chain([ingress.value("default-backend")]);
         names.any(|name| {
-            let id = ObjectId::new("Service", NamespacedName::new(&*ingress.key().namespace, name));
+            let id = ObjectId::new(ObjectKind::Service, NamespacedName::new(&*ingress.key().namespace, name));
             inventory.get(&id).is_some_and(|service| service["spec"]["type"] == "ExternalName")
         })
     });
@@ -132,7 +132,9 @@ fn login_service(inventory: &Inventory, own_hosts: &BTreeSet<&str>, ingress: &Ng
     // `NAME.NAMESPACE` looks like a public domain, but nobody sends credentials to one without TLS.
     let is_plain = url.starts_with("http://") && !is_private_name(&host) && !own_hosts.contains(&*host);
     if let Some(ServiceHost { service, is_cluster_name }) = ServiceHost::parse(&host)
-        && (is_cluster_name || is_plain || inventory.get(&ObjectId::new("Service", service.clone())).is_some())
+        && (is_cluster_name
+            || is_plain
+            || inventory.get(&ObjectId::new(ObjectKind::Service, service.clone())).is_some())
     {
         return (service.namespace != ingress.key().namespace).then(|| service.to_string());
     }

@@ -6,8 +6,8 @@ use anyhow::Result;
 use serde_json::{Value, json};
 use translate::objects::{PortRef, ProxySettings, remove_bad_settings};
 use translate::{
-    BUILTIN_CLASS, Change, ClusterState, Finding, NamespacedName, Object, ObjectId, Settings, Severity, reasons,
-    translate,
+    BUILTIN_CLASS, Change, ClusterState, Finding, NamespacedName, Object, ObjectId, ObjectKind, Settings, Severity,
+    reasons, translate,
 };
 
 use super::backend_tls;
@@ -41,7 +41,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
     let Ingresses { selected, invalid, mut left_out } = nginx.converted_ingresses(inventory, plan);
     let unrendered = nginx.unrendered(inventory, &mut left_out);
     let (cluster_state, assumed) = cluster_state(inventory, plan, &selected, &settings, acme)?;
-    let fleet_id = ObjectId::new("ProxyFleet", NamespacedName::new(FLEET.0, FLEET.1));
+    let fleet_id = ObjectId::new(ObjectKind::ProxyFleet, NamespacedName::new(FLEET.0, FLEET.1));
     let translation = translate(&cluster_state);
     let of_fleet = translation.drafts.get(&fleet_id).into_iter().flat_map(|draft| &draft.findings);
     let unusable = of_fleet.filter(|finding| finding.reason == reasons::SETTING_INVALID);
@@ -58,7 +58,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
             Remark { message: advice.unwrap_or(remark.message), ..remark }
         };
         remarks.extend(planned.iter().cloned());
-        let own = [ObjectId::new("Ingress", ingress.key().clone())];
+        let own = [ObjectId::new(ObjectKind::Ingress, ingress.key().clone())];
         let ids = plan.replaced.get(ingress.key()).map_or(&own[..], Vec::as_slice);
         for draft in ids.iter().filter_map(|id| translation.drafts.get(id)) {
             remarks.extend(
@@ -161,13 +161,13 @@ pub(super) fn cluster_state(
         }
         references(ingress).into_iter().for_each(|(id, need)| needs.entry(id).or_default().extend([need]));
     }
-    let existing = inventory.all("RoutePolicy").chain(inventory.all("ReferenceGrant"));
+    let existing = inventory.all(ObjectKind::RoutePolicy).chain(inventory.all(ObjectKind::ReferenceGrant));
     existing.filter_map(|(_, object)| Object::from_value(object.clone()).ok()).for_each(&mut put);
     for object in &plan.objects {
         put(Object::from_value(object.clone())?);
     }
     if let Some(backend) = &settings.default_backend {
-        let id = ObjectId::new("Service", NamespacedName::new(FLEET.0, &backend.service_name));
+        let id = ObjectId::new(ObjectKind::Service, NamespacedName::new(FLEET.0, &backend.service_name));
         needs
             .entry(id)
             .or_default()
@@ -186,15 +186,20 @@ pub(super) fn cluster_state(
         }
     }
     let is_placeholder = |slice: &translate::objects::EndpointSlice| {
-        slice.service().is_some_and(|name| assumed.contains(&ObjectId::new("Service", name)))
+        slice.service().is_some_and(|name| assumed.contains(&ObjectId::new(ObjectKind::Service, name)))
     };
-    let slices = inventory.all("EndpointSlice").filter_map(|(_, slice)| Object::from_value(slice.clone()).ok());
+    let slices =
+        inventory.all(ObjectKind::EndpointSlice).filter_map(|(_, slice)| Object::from_value(slice.clone()).ok());
     slices.filter(|object| matches!(object, Object::EndpointSlice(slice) if !is_placeholder(slice))).for_each(put);
     Ok((cluster_state, assumed))
 }
 
 fn not_checked(id: &ObjectId) -> Remark {
-    Remark::new(Compatibility::NotChecked, id.kind(), format!("{} is unavailable and assumed to be valid", id.key()))
+    Remark::new(
+        Compatibility::NotChecked,
+        id.kind().as_str(),
+        format!("{} is unavailable and assumed to be valid", id.key()),
+    )
 }
 
 fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {

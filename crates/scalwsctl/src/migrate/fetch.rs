@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
 use futures_util::{StreamExt as _, stream};
-use translate::{NamespacedName, ObjectId};
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::inventory::Inventory;
 use super::nginx::{AmbiguousTarget, NAMES, Nginx};
@@ -45,7 +45,7 @@ async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
     fetch.list_if_allowed("/apis/discovery.k8s.io/v1/endpointslices?").await?;
 
     let nginx = Nginx::find(&fetch.inventory, arguments)?;
-    let config_map = |name: NamespacedName| ObjectId::new("ConfigMap", name);
+    let config_map = |name: NamespacedName| ObjectId::new(ObjectKind::ConfigMap, name);
     fetch.get(nginx.config_map.clone().map(config_map).into_iter().collect()).await?;
     let mut wanted: BTreeSet<_> =
         settings::referenced_config_maps(&fetch.inventory, &nginx).into_iter().map(config_map).collect();
@@ -95,7 +95,7 @@ impl Fetch {
         wanted.retain(|id| self.inventory.is_unavailable(id));
         let cluster = &self.cluster;
         let requests = wanted.into_iter().map(|id| async move {
-            let (kind, key) = (id.kind().to_ascii_lowercase(), id.key());
+            let (kind, key) = (id.kind().as_str().to_ascii_lowercase(), id.key());
             (cluster.get(&format!("/api/v1/namespaces/{}/{kind}s/{}", key.namespace, key.name)).await, id)
         });
         let mut responses = stream::iter(requests).buffer_unordered(CONCURRENCY);

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use serde_json::json;
+use translate::ObjectKind;
 
 use super::report::Compatibility::{self, Differs, NeedsDecision, Same};
 use super::report::Report;
@@ -137,7 +138,7 @@ spec:
 #[test]
 fn a_single_file_is_read() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx/ingresses.yaml");
-    assert_ne!(Inventory::read(&file).unwrap().all("Ingress").count(), 0);
+    assert_ne!(Inventory::read(&file).unwrap().all(ObjectKind::Ingress).count(), 0);
 }
 
 #[test]

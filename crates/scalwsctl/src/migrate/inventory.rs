@@ -7,27 +7,27 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use manifests::display_path;
 use serde_json::Value;
-use translate::{NamespacedName, ObjectId};
+use translate::objects::WorkloadKind;
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::helm::{self, Release};
 use crate::client::cluster::text;
 
-const KINDS: [&str; 10] = [
-    "Ingress",
-    "IngressClass",
-    "Service",
-    "EndpointSlice",
-    "Secret",
-    "ConfigMap",
-    "Deployment",
-    "DaemonSet",
-    "RoutePolicy",
-    "ReferenceGrant",
+const KINDS: [ObjectKind; 8] = [
+    ObjectKind::Ingress,
+    ObjectKind::IngressClass,
+    ObjectKind::Service,
+    ObjectKind::EndpointSlice,
+    ObjectKind::Secret,
+    ObjectKind::ConfigMap,
+    ObjectKind::RoutePolicy,
+    ObjectKind::ReferenceGrant,
 ];
 
 #[derive(Default)]
 pub(super) struct Inventory {
     objects: BTreeMap<ObjectId, Value>,
+    workloads: BTreeMap<(WorkloadKind, NamespacedName), Value>,
     /// Objects for which the API server returned 404. Other missing objects may exist.
     pub(super) absent: BTreeSet<ObjectId>,
     /// Errors for unreadable input.
@@ -103,26 +103,39 @@ impl Inventory {
     }
 
     fn add_once(&mut self, object: Value) -> Result<(), String> {
-        match id(&object) {
-            Some(id) if self.get(&id).is_some_and(|first| *first != object) => Err(format!(
-                "{id} is defined twice; using the first. Render overlays and charts before running migrate"
-            )),
-            _ => {
-                self.add(object);
-                Ok(())
-            }
+        let first = match workload_id(&object) {
+            Some(id) => self.workloads.get(&id),
+            None => id(&object).and_then(|id| self.get(&id)),
+        };
+        if first.is_some_and(|first| *first != object) {
+            return Err(format!(
+                "{}/{} is defined twice; using the first. Render overlays and charts before running migrate",
+                text(&object["kind"]),
+                key(&object)
+            ));
         }
+        self.add(object);
+        Ok(())
     }
 
     pub(super) fn add(&mut self, object: Value) {
-        self.objects.extend(id(&object).map(|id| (id, object)));
+        if let Some(id) = workload_id(&object) {
+            self.workloads.insert(id, object);
+        } else if let Some(id) = id(&object) {
+            self.objects.insert(id, object);
+        }
+    }
+
+    /// Returns the Deployments and then the DaemonSets.
+    pub(super) fn workloads(&self) -> impl Iterator<Item = (&NamespacedName, &Value)> {
+        self.workloads.iter().map(|((_, name), object)| (name, object))
     }
 
     pub(super) fn get(&self, id: &ObjectId) -> Option<&Value> {
         self.objects.get(id)
     }
 
-    pub(super) fn all(&self, kind: &'static str) -> impl Iterator<Item = (&NamespacedName, &Value)> {
+    pub(super) fn all(&self, kind: ObjectKind) -> impl Iterator<Item = (&NamespacedName, &Value)> {
         self.objects.iter().filter(move |(id, _)| id.kind() == kind).map(|(id, object)| (id.key(), object))
     }
 
@@ -133,16 +146,26 @@ impl Inventory {
 
     /// Returns a ConfigMap's data, converting unquoted numbers and booleans to strings.
     pub(super) fn data(&self, name: &NamespacedName) -> Option<BTreeMap<String, String>> {
-        let data = self.get(&ObjectId::new("ConfigMap", name.clone()))?["data"].as_object().into_iter().flatten();
+        let data =
+            self.get(&ObjectId::new(ObjectKind::ConfigMap, name.clone()))?["data"].as_object().into_iter().flatten();
         let raw = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
         Some(data.filter(|(_, value)| !value.is_null()).map(|(key, value)| (key.clone(), raw(value))).collect())
     }
 }
 
 fn id(object: &Value) -> Option<ObjectId> {
-    let kind = KINDS.into_iter().find(|kind| object["kind"] == *kind)?;
+    let kind = KINDS.into_iter().find(|kind| object["kind"] == kind.as_str())?;
+    Some(ObjectId::new(kind, key(object)))
+}
+
+fn workload_id(object: &Value) -> Option<(WorkloadKind, NamespacedName)> {
+    let kinds = [WorkloadKind::Deployment, WorkloadKind::DaemonSet];
+    Some((kinds.into_iter().find(|kind| object["kind"] == kind.as_str())?, key(object)))
+}
+
+fn key(object: &Value) -> NamespacedName {
     let namespace = Some(text(&object["metadata"]["namespace"])).filter(|name| !name.is_empty()).unwrap_or("default");
-    Some(ObjectId::new(kind, NamespacedName::new(namespace, text(&object["metadata"]["name"]))))
+    NamespacedName::new(namespace, text(&object["metadata"]["name"]))
 }
 
 /// Parses `namespace/name`, or a name in `namespace`. The result needs no URL escaping.

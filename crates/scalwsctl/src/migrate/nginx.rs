@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use translate::{DecodeError, NamespacedName, Object};
+use translate::{DecodeError, NamespacedName, Object, ObjectKind};
 
 use super::helm::Unrendered;
 use super::ingress::NginxIngress;
@@ -41,11 +41,12 @@ pub(super) struct Ingresses {
 impl Nginx {
     /// Fails if several installations match: one is often internal, and a shared fleet would expose it.
     pub(super) fn find(inventory: &Inventory, arguments: &MigrateArguments) -> Result<Nginx, AmbiguousTarget> {
-        let workloads = inventory.all("Deployment").chain(inventory.all("DaemonSet"));
+        let workloads = inventory.workloads();
         let flags = workloads.filter_map(|(name, workload)| flags(&name.namespace, workload));
         let mut found: Vec<Nginx> = flags.map(|flags| Nginx::with(flags, inventory)).collect();
         if found.is_empty() {
-            let maps = inventory.all("ConfigMap").filter(|(name, object)| is_main_config_map(&name.name, object));
+            let maps =
+                inventory.all(ObjectKind::ConfigMap).filter(|(name, object)| is_main_config_map(&name.name, object));
             found.extend(
                 maps.map(|(name, _)| Nginx {
                     config_map: Some(name.clone()),
@@ -72,11 +73,12 @@ impl Nginx {
     fn with(flags: BTreeMap<String, String>, inventory: &Inventory) -> Nginx {
         let flag = |name: &str, default: &'static str| flags.get(name).map_or(default, String::as_str);
         let controller = flag("--controller-class", "k8s.io/ingress-nginx");
-        let classes = inventory.all("IngressClass").filter(|(_, class)| class["spec"]["controller"] == controller);
+        let classes =
+            inventory.all(ObjectKind::IngressClass).filter(|(_, class)| class["spec"]["controller"] == controller);
         let mut classes: BTreeSet<String> = classes.map(|(name, _)| name.name.to_string()).collect();
         // A second installation often keeps this flag at `nginx`, which is the class of the first.
         let by_flag = flag("--ingress-class", "nginx");
-        if classes.is_empty() || inventory.all("IngressClass").all(|(name, _)| *name.name != *by_flag) {
+        if classes.is_empty() || inventory.all(ObjectKind::IngressClass).all(|(name, _)| *name.name != *by_flag) {
             classes.insert(by_flag.to_owned());
         }
         Nginx { config_map: named(flag("--configmap", ""), ""), classes, flags }
@@ -97,9 +99,9 @@ impl Nginx {
         let is_default =
             |class: &Value| class["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true";
         self.flags.get("--watch-ingress-without-class").is_some_and(|value| value == "true")
-            || inventory.all("IngressClass").any(|(name, class)| is_default(class) && self.classes.contains(&*name.name))
+            || inventory.all(ObjectKind::IngressClass).any(|(name, class)| is_default(class) && self.classes.contains(&*name.name))
             // Application manifests usually include no IngressClass.
-            || inventory.all("IngressClass").next().is_none()
+            || inventory.all(ObjectKind::IngressClass).next().is_none()
     }
 
     /// Returns the Helm releases that may have Ingresses of this installation, and counts the others in `left_out`.
@@ -131,7 +133,7 @@ impl Nginx {
         let prefix = self.prefix();
         let without_class = self.serves_classless(inventory);
         let mut sorted = Ingresses::default();
-        for (name, object) in inventory.all("Ingress") {
+        for (name, object) in inventory.all(ObjectKind::Ingress) {
             let annotated = object["metadata"]["annotations"]["kubernetes.io/ingress.class"].as_str();
             let class = object["spec"]["ingressClassName"].as_str().or(annotated);
             if !class.map_or(without_class, |class| self.classes.contains(class)) {

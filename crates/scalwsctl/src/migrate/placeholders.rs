@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use translate::ObjectId;
 use translate::objects::PortRef;
+use translate::{ObjectId, ObjectKind};
 
 use super::ingress::NginxIngress;
 use super::inventory::named;
@@ -29,29 +29,31 @@ pub(super) enum Need {
 pub(super) fn references(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
     let users = if ingress.value("auth-secret-type") == "auth-map" { Need::UserMap } else { Need::UserFile };
     let mut all = vec![
-        ("Secret", ingress.value("auth-secret"), users),
-        ("Secret", ingress.value("proxy-ssl-secret"), Need::CaBundle),
-        ("ConfigMap", ingress.value("custom-headers"), Need::Headers),
-        ("ConfigMap", ingress.value("auth-proxy-set-headers"), Need::Headers),
-        ("Service", ingress.value("default-backend"), Need::Port(PortRef { name: "".into(), number: 80 })),
+        (ObjectKind::Secret, ingress.value("auth-secret"), users),
+        (ObjectKind::Secret, ingress.value("proxy-ssl-secret"), Need::CaBundle),
+        (ObjectKind::ConfigMap, ingress.value("custom-headers"), Need::Headers),
+        (ObjectKind::ConfigMap, ingress.value("auth-proxy-set-headers"), Need::Headers),
+        (ObjectKind::Service, ingress.value("default-backend"), Need::Port(PortRef { name: "".into(), number: 80 })),
     ];
-    all.extend(ingress.services().map(|service| ("Service", &*service.name, Need::Port(service.port.clone()))));
+    all.extend(
+        ingress.services().map(|service| (ObjectKind::Service, &*service.name, Need::Port(service.port.clone()))),
+    );
     for tls in &ingress.object.spec.tls {
         let hosts = if tls.hosts.is_empty() { ingress.hosts() } else { tls.hosts.iter().map(String::as_str).collect() };
         let secret = tls.secret_name.as_deref().unwrap_or_default();
-        all.extend(hosts.into_iter().map(|host| ("Secret", secret, Need::Certificate(host.to_owned()))));
+        all.extend(hosts.into_iter().map(|host| (ObjectKind::Secret, secret, Need::Certificate(host.to_owned()))));
     }
     let namespace = &ingress.key().namespace;
     let own = |name| named(name, namespace).filter(|key| key.namespace == *namespace);
     let local = all.into_iter().filter_map(|(kind, name, need)| Some((ObjectId::new(kind, own(name)?), need)));
     let client_ca = named(ingress.value("auth-tls-secret"), namespace);
-    local.chain(client_ca.map(|secret| (ObjectId::new("Secret", secret), Need::CaBundle))).collect()
+    local.chain(client_ca.map(|secret| (ObjectId::new(ObjectKind::Secret, secret), Need::CaBundle))).collect()
 }
 
 /// Builds an object that meets `needs`.
 pub(super) fn placeholder(id: &ObjectId, needs: &BTreeSet<Need>) -> Result<Value> {
     let metadata = json!({ "namespace": id.key().namespace, "name": id.key().name });
-    let mut object = json!({ "apiVersion": "v1", "kind": id.kind(), "metadata": metadata });
+    let mut object = json!({ "apiVersion": "v1", "kind": id.kind().as_str(), "metadata": metadata });
     let (mut ports, mut hosts) = (Vec::new(), Vec::new());
     for (need, spare) in needs.iter().zip((1..=u16::MAX).rev()) {
         match need {

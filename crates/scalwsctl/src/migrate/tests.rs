@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use translate::annotations::{Treatment, entries, entry};
-use translate::{NamespacedName, ObjectId};
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::differences::{GLOBAL, PER_INGRESS};
 use super::report::Compatibility::{self, Differs, NotChecked, Refused, Same};
@@ -204,7 +204,7 @@ fn unavailable_objects_are_not_checked_and_absent_objects_refuse_the_ingress() {
                 "a placeholder is invalid: {remark:?}"
             );
         }
-        inventory.absent.insert(ObjectId::new("Secret", NamespacedName::new("a", "users")));
+        inventory.absent.insert(ObjectId::new(ObjectKind::Secret, NamespacedName::new("a", "users")));
         assert_eq!(reported(&assess(&inventory, None), "auth-secret"), Some(Refused));
     }
 }

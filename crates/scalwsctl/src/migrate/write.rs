@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use serde_json::Value;
+use translate::ObjectKind;
 
 use super::inventory::Inventory;
 use super::plan::Plan;
@@ -33,7 +34,8 @@ pub(super) fn files(inventory: &Inventory, plan: &Plan, report: &Report) -> Resu
         files.insert("decisions.md".to_owned(), format!("# Decisions\n\n{}", decisions::markdown(&report.decisions)));
     }
     // Rendered charts often leave the namespace to `kubectl -n`, and so must their policies.
-    let mut in_default = inventory.all("Ingress").filter(|(name, _)| &*name.namespace == "default").peekable();
+    let mut in_default =
+        inventory.all(ObjectKind::Ingress).filter(|(name, _)| &*name.namespace == "default").peekable();
     let is_implicit = in_default.peek().is_some() && in_default.all(|(_, it)| it["metadata"]["namespace"].is_null());
     let mut objects = Vec::from_iter(plan.objects.iter().chain(plan.ingresses.values()));
     objects

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use status::{Document, Excerpts, ObjectStatus, Served};
-use translate::Object;
+use translate::{Object, ObjectKind};
 
 use super::plan::Plan;
 use super::rows::{Row, rows_of, rows_of_route};
@@ -27,7 +27,7 @@ pub async fn print(plan: &Plan, controller: &mut Controller) {
     let Document { objects, fleets, .. } = status.unwrap_or_default();
     let failures: Vec<_> = fleets.iter().flat_map(|fleet| &fleet.agents).flat_map(|agent| &agent.refused).collect();
     for row in rows.iter_mut().flatten().take(MAX_ROWS) {
-        let transport = if row.kind == "UDPRoute" { "udp" } else { "tcp" };
+        let transport = if row.kind == ObjectKind::UdpRoute { "udp" } else { "tcp" };
         let (reference, listener) =
             (format!("{}/{}", row.kind, row.object), format!("listener/{transport}/{}", port(plan, row)));
         let object = objects.iter().find(|object| object.reference == reference);
@@ -35,7 +35,7 @@ pub async fn print(plan: &Plan, controller: &mut Controller) {
             object.word().clone_into(&mut row.backend);
         } else if failures.iter().any(|failure| failure.resource == listener) {
             "port not open".clone_into(&mut row.backend);
-        } else if row.conditions.is_empty() && ["Ingress", "HTTPRoute"].contains(&row.kind) {
+        } else if row.conditions.is_empty() && matches!(row.kind, ObjectKind::Ingress | ObjectKind::HttpRoute) {
             row.works = works(plan, row, &reference, controller).await.unwrap_or(false);
         }
     }
@@ -151,7 +151,7 @@ fn table(plan: &Plan, rows: &[Row]) -> String {
     let width = urls[..shown].iter().map(|u| u.chars().count()).max().unwrap_or(0);
     let mut out = String::new();
     for (row, url) in rows.iter().zip(&urls).take(MAX_ROWS) {
-        let kind = if row.kind == "Ingress" { String::new() } else { format!("{} ", row.kind) };
+        let kind = if row.kind == ObjectKind::Ingress { String::new() } else { format!("{} ", row.kind) };
         out.push_str(&format!("  {url:width$}  ->  {}  ({kind}{})\n", row.backend, row.object));
     }
     if rows.len() > MAX_ROWS {

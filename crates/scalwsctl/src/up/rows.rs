@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use gateway_types::{HttpMatch, Listener, RouteSpec, Rule, ServiceReference, StreamBackend, ValueMatch};
 use status::hostnames_admit;
+use translate::ObjectKind;
 use translate::objects::{Backend, GatewayObject, GatewayObjectSpec, Ingress};
 
 use crate::output::sanitize;
@@ -11,7 +12,7 @@ use crate::output::sanitize;
 /// One path of one Ingress or route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
-    pub(super) kind: &'static str,
+    pub(super) kind: ObjectKind,
     /// `namespace/name`.
     pub(super) object: String,
     pub(super) tls: bool,
@@ -30,9 +31,9 @@ impl Row {
     /// Returns the URL scheme of a stream route, which has no path.
     pub(super) fn stream_scheme(&self) -> Option<&'static str> {
         match self.kind {
-            "TLSRoute" => Some("tls"),
-            "TCPRoute" => Some("tcp"),
-            "UDPRoute" => Some("udp"),
+            ObjectKind::TlsRoute => Some("tls"),
+            ObjectKind::TcpRoute => Some("tcp"),
+            ObjectKind::UdpRoute => Some("udp"),
             _ => None,
         }
     }
@@ -42,7 +43,7 @@ pub(super) fn rows_of(ingress: &Ingress) -> Vec<Row> {
     let name = ingress.metadata.key.to_string();
     let secured: Vec<&str> = ingress.spec.tls.iter().flat_map(|tls| &tls.hosts).map(String::as_str).collect();
     let row = |host: &str, path: &str, backend: &Backend| Row {
-        kind: "Ingress",
+        kind: ObjectKind::Ingress,
         object: sanitize(&name),
         port: None,
         tls: secured.iter().any(|s| covers(s, host)),
@@ -150,7 +151,7 @@ fn listeners<'a>(route: &GatewayObject, parents: &[&'a GatewayObject]) -> Vec<&'
         let kind = reference.kind.as_deref().unwrap_or("Gateway");
         let namespace = reference.namespace.as_deref().unwrap_or(route.metadata.namespace());
         let key = translate::NamespacedName::new(namespace, &reference.name);
-        let parent = parents.iter().find(|it| it.kind() == kind && it.metadata.key == key);
+        let parent = parents.iter().find(|it| kind == it.kind() && it.metadata.key == key);
         let all = match parent.map(|parent| &parent.spec) {
             Some(GatewayObjectSpec::Gateway(parent)) => &parent.listeners,
             Some(GatewayObjectSpec::ListenerSet(parent)) => &parent.listeners,
@@ -160,7 +161,7 @@ fn listeners<'a>(route: &GatewayObject, parents: &[&'a GatewayObject]) -> Vec<&'
         listeners.extend(named.filter(|it| reference.port.is_none_or(|port| port == it.port)));
     }
     listeners.retain(|listener| match route.stream_rules() {
-        Some(_) => route.kind().strip_suffix("Route") == Some(&listener.protocol),
+        Some(_) => route.kind().as_str().strip_suffix("Route") == Some(&listener.protocol),
         None => ["HTTP", "HTTPS"].contains(&&*listener.protocol),
     });
     listeners

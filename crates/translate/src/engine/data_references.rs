@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Engine;
 use crate::collections::SmallMap;
-use crate::objects::ObjectId;
+use crate::objects::{ObjectId, ObjectKind};
 use crate::stages::Key;
 
 impl Engine {
@@ -12,8 +12,8 @@ impl Engine {
     pub fn refers_to(&self, id: &ObjectId) -> bool {
         let is_read = |key: fn(_) -> Key| self.readers.contains_key(&key(id.key().clone()));
         match id.kind() {
-            "Secret" => is_read(Key::Certificate) || is_read(Key::Files),
-            "ConfigMap" => is_read(Key::ConfigMap),
+            ObjectKind::Secret => is_read(Key::Certificate) || is_read(Key::Files),
+            ObjectKind::ConfigMap => is_read(Key::ConfigMap),
             _ => false,
         }
     }
@@ -33,8 +33,8 @@ impl Engine {
     pub(super) fn note_readers_changed(&mut self, key: &Key) {
         self.queue.extend(key.source());
         self.changed_references.extend(match key {
-            Key::Certificate(name) | Key::Files(name) => Some(ObjectId::new("Secret", name.clone())),
-            Key::ConfigMap(name) => Some(ObjectId::new("ConfigMap", name.clone())),
+            Key::Certificate(name) | Key::Files(name) => Some(ObjectId::new(ObjectKind::Secret, name.clone())),
+            Key::ConfigMap(name) => Some(ObjectId::new(ObjectKind::ConfigMap, name.clone())),
             _ => None,
         });
     }

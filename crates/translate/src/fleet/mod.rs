@@ -25,7 +25,8 @@ use crate::ingress::rules::{FleetView, Rules};
 use crate::model::HostKey;
 use crate::model::{Condition, Draft, Finding, Served, reasons};
 use crate::objects::{
-    FleetListener, FleetProtocol, FleetTemplate, NamespacedName, Object, ObjectId, ProxyFleet, Workload, WorkloadKind,
+    FleetListener, FleetProtocol, FleetTemplate, NamespacedName, Object, ObjectId, ObjectKind, ProxyFleet, Workload,
+    WorkloadKind,
 };
 use crate::tenancy::required_policies;
 
@@ -120,7 +121,7 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
             settings.tenancy.external_names.0.push("*".to_owned());
         }
         let (bad, extra) = object.map_or((&[][..], &[][..]), |it| (&it.bad_settings, &it.spec.extra_ports));
-        let rules = Rules::new(&ObjectId::new("ProxyFleet", name.key().clone()), settings, bad, public);
+        let rules = Rules::new(&ObjectId::new(ObjectKind::ProxyFleet, name.key().clone()), settings, bad, public);
         let public = FleetSettings { http_port: rules.http_port, https_port: rules.https_port };
         let gateway = gateway_fleet(FleetPorts::new(ports, public, extra, global.opens_ports), &rules);
         FleetState::Usable(ports, Arc::new(rules), Arc::new(gateway))
@@ -140,7 +141,7 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
 pub(crate) fn of_template(template: &FleetTemplate) -> FleetState {
     let mut settings = template.spec.settings.clone().unwrap_or_default();
     (settings.default_backend, settings.tls.default_certificate) = (None, None);
-    let origin = ObjectId::new("ProxyFleetTemplate", template.metadata.key.clone());
+    let origin = ObjectId::new(ObjectKind::ProxyFleetTemplate, template.metadata.key.clone());
     let rules = Rules::new(&origin, settings, &template.bad_settings, DEFAULT);
     let gateway = gateway_fleet(FleetPorts::on_request(), &rules);
     FleetState::Usable(DEFAULT, Arc::new(rules), Arc::new(gateway))
@@ -238,7 +239,7 @@ pub(crate) fn named_by(settings: &Settings, object: &Object) -> Option<FleetName
         Object::IngressClass(class) if class.spec.controller == settings.ingress_controller => {
             class::fleet_of(settings, class).ok()
         }
-        Object::Gateway(class) if class.kind() == "GatewayClass" => {
+        Object::Gateway(class) if class.kind() == ObjectKind::GatewayClass => {
             match gateway::class::select(settings, "", Some(class))? {
                 Ok(Target::Fleet(fleet)) => Some(fleet),
                 _ => None,

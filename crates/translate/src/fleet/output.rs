@@ -11,7 +11,7 @@ use crate::cluster::FleetName;
 use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reasons};
-use crate::objects::{FleetProtocol, NamespacedName, ProxyFleet};
+use crate::objects::{FleetProtocol, NamespacedName, ObjectKind, ProxyFleet};
 use crate::references::backend;
 use crate::references::certificate::CertificateState;
 use crate::references::grant::Referrer;
@@ -101,7 +101,7 @@ impl Builder<'_> {
     /// Returns the default certificate only if it is usable, so that a bad Secret cannot fail handshakes.
     fn certificate(&mut self) -> Option<CertificateName> {
         let secret = default_certificate(self.name, self.rules)?;
-        let granted = Referrer::fleet(&self.name.namespace).check(self.view, "Secret", &secret);
+        let granted = Referrer::fleet(&self.name.namespace).check(self.view, ObjectKind::Secret, &secret);
         let (reason, why) = match granted.map(|()| self.view.certificate(&secret)) {
             Err(why) => (reasons::REFERENCE_INVALID, why),
             Ok(CertificateState::Missing) => (reasons::SECRET_MISSING, format!("Secret {secret} does not exist")),

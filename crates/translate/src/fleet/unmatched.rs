@@ -7,7 +7,7 @@ use config::{
 
 use crate::cluster::FleetName;
 use crate::model::{HostKey, HostPorts};
-use crate::objects::{NO_TIME, ObjectId};
+use crate::objects::{NO_TIME, ObjectId, ObjectKind};
 
 /// The fleet settings that affect host resources.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,7 +21,7 @@ pub(crate) struct Unmatched {
 }
 
 fn origin(fleet: &FleetName) -> ObjectRef {
-    ObjectId::new("ProxyFleet", fleet.key().clone()).reference()
+    ObjectId::new(ObjectKind::ProxyFleet, fleet.key().clone()).reference()
 }
 
 /// Returns the ID of the fragment that sends a host's unmatched requests to the fleet's default backend.

@@ -11,7 +11,7 @@ use super::grant::GrantView;
 use super::problem::{DraftParts, Problem, condition};
 use crate::collections::SmallMap;
 use crate::model::{Draft, GatewayStatus, ParentDraft, SecretFile, reasons};
-use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId};
+use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, ObjectKind};
 
 /// The limit of `status.ancestors`.
 const ANCESTORS_MAX: usize = 16;
@@ -55,7 +55,8 @@ impl TlsPolicy {
 /// Returns the Services that a policy targets.
 pub(crate) fn targets(policy: &GatewayObject) -> Vec<Target> {
     let GatewayObjectSpec::BackendTlsPolicy(spec) = &policy.spec else { return Vec::new() };
-    let services = spec.target_refs.iter().enumerate().filter(|(_, to)| to.group.is_empty() && to.kind == "Service");
+    let services =
+        spec.target_refs.iter().enumerate().filter(|(_, to)| to.group.is_empty() && to.kind == ObjectKind::Service);
     let namespace = policy.metadata.namespace();
     services
         .map(|(index, to)| Target {

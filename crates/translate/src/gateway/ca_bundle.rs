@@ -5,7 +5,7 @@ use gateway_types::ObjectReference;
 use super::grant::{self, GrantView};
 use super::problem::Problem;
 use crate::model::SecretFile;
-use crate::objects::{ConfigMap, NamespacedName, ObjectId};
+use crate::objects::{ConfigMap, NamespacedName, ObjectId, ObjectKind};
 use crate::references::files;
 
 /// An object with CA certificates.
@@ -31,9 +31,9 @@ impl CaSource {
             CaSource::ConfigMap(name) => {
                 let parse = |map: &ConfigMap| Box::new(map.parse("ca.crt", |pem| files::ca_bundle(pem, None)));
                 let parsed = view.config_map(name).map(|map| map.ca_bundle.0.get_or_init(|| parse(map)));
-                ("ConfigMap", name, parsed.map(|parsed| Option::clone(parsed)))
+                (ObjectKind::ConfigMap, name, parsed.map(|parsed| Option::clone(parsed)))
             }
-            CaSource::Secret(name) => ("Secret", name, view.files(name).map(|files| files.ca_bundle.clone())),
+            CaSource::Secret(name) => (ObjectKind::Secret, name, view.files(name).map(|files| files.ca_bundle.clone())),
         };
         grant::check(view, from, kind, name, field)?;
         let why = match found {

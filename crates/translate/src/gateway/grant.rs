@@ -3,7 +3,7 @@
 use gateway_types::{GROUP, ObjectReference};
 
 use super::problem::Problem;
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 pub(crate) use crate::references::grant::GrantView;
 use crate::references::grant::Referrer;
 
@@ -27,7 +27,7 @@ pub(crate) fn secret(from: &ObjectId, reference: &ObjectReference) -> Option<Nam
 pub(crate) fn check(
     view: &dyn GrantView,
     from: &ObjectId,
-    kind: &str,
+    kind: ObjectKind,
     to: &NamespacedName,
     field: &str,
 ) -> Result<(), Problem> {

@@ -8,7 +8,7 @@ use config::{
 
 use crate::collections::SmallMap;
 use crate::model::{HostKey, SharedResources};
-use crate::objects::ObjectId;
+use crate::objects::{ObjectId, ObjectKind};
 use crate::tenancy::owner::Owner;
 use crate::tenancy::port_claims::{ListenerMode, PortClaims};
 use crate::tenancy::port_owner::{Decision, Fallback, HostOwners};
@@ -82,7 +82,7 @@ fn unused_port(
     owner: Option<&Owner>,
     fallback: &Fallback,
 ) -> Resource {
-    let fleet = ObjectId::new("ProxyFleet", key.fleet.key().clone());
+    let fleet = ObjectId::new(ObjectKind::ProxyFleet, key.fleet.key().clone());
     let source = owner.map_or(&fleet, |owner| &owner.claim.source).reference();
     let namespace = owner.map_or(&key.fleet.namespace, |owner| &owner.namespace).to_string();
     let Fallback::TrustedRoutes(listener) = fallback else {

@@ -11,8 +11,8 @@ use super::problem::Problem;
 use crate::cluster::FleetName;
 use crate::model::{Finding, GatewayService, Infrastructure, reasons};
 use crate::objects::{
-    FLEET_GROUP, FleetTemplate, FleetTemplateSpec, NamespacedName, ObjectMeta, ServiceSettings, ServiceType,
-    TemplateLimits,
+    FLEET_GROUP, FleetTemplate, FleetTemplateSpec, NamespacedName, ObjectKind, ObjectMeta, ServiceSettings,
+    ServiceType, TemplateLimits,
 };
 
 /// The reason for `Programmed` if a requested address cannot be used. The Gateway is still `Accepted`.
@@ -27,7 +27,7 @@ const RESERVED_KEYS: [&str; 4] =
 
 /// Returns the ProxyFleetTemplate that a Gateway in `namespace` names as its parameters.
 pub(crate) fn parameters_name(namespace: &str, reference: &LocalReference) -> Option<NamespacedName> {
-    let is_template = reference.group == FLEET_GROUP && reference.kind == "ProxyFleetTemplate";
+    let is_template = reference.group == FLEET_GROUP && reference.kind == ObjectKind::ProxyFleetTemplate;
     is_template.then(|| NamespacedName::new(namespace, &reference.name))
 }
 

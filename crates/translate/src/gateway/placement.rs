@@ -11,7 +11,7 @@ use super::infrastructure;
 use super::problem::Problem;
 use crate::cluster::{ClusterState, FleetName};
 use crate::objects::{
-    FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectMeta, TemplateLimits,
+    FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectKind, ObjectMeta, TemplateLimits,
 };
 
 /// The label of a created object that names the class of its Gateway (GEP-1762).
@@ -112,7 +112,8 @@ pub(crate) fn place(cluster: &ClusterState) -> Placements {
 impl ClusterState {
     /// Returns the names of the GatewayClasses of this controller that name a usable ProxyFleetTemplate.
     pub fn template_classes(&self) -> BTreeSet<String> {
-        let names = self.classes().filter(|class| class.kind() == "GatewayClass").map(|class| &class.key().name);
+        let names =
+            self.classes().filter(|class| class.kind() == ObjectKind::GatewayClass).map(|class| &class.key().name);
         names.filter(|name| template_of(self, name).is_some()).map(ToString::to_string).collect()
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::annotations::{self, Annotations, Rejection};
 use super::parse::{Parsed, Route};
 use crate::model::{Finding, reasons};
-use crate::objects::{Ingress, NamespacedName, ObjectId, ProxySettings, StringMap};
+use crate::objects::{Ingress, NamespacedName, ObjectId, ObjectKind, ProxySettings, StringMap};
 use crate::references::subrequest::ServiceHost;
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
@@ -17,7 +17,7 @@ const ACTION_BYTES_MAX: usize = 8 << 10;
 const ALIAS_PATHS: u64 = 16;
 
 pub(crate) fn age(parsed: &Parsed) -> Age {
-    Age::new(parsed.created, ObjectId::new("Ingress", parsed.key.clone()))
+    Age::new(parsed.created, ObjectId::new(ObjectKind::Ingress, parsed.key.clone()))
 }
 
 /// Rejects an Ingress. It keeps its claims if it may, or its requests would reach another route or namespace.
@@ -59,7 +59,7 @@ pub(crate) fn usage(ingress: &Ingress, parsed: &Parsed) -> Usage {
 
 fn references(parsed: &Parsed) -> impl Iterator<Item = ObjectId> {
     let Annotations { access, routing, upstream, .. } = &*parsed.annotations;
-    let of = |kind: &'static str| move |name: &NamespacedName| ObjectId::new(kind, name.clone());
+    let of = |kind: ObjectKind| move |name: &NamespacedName| ObjectId::new(kind, name.clone());
     let secrets = parsed.tls.iter().flat_map(|entry| &entry.secret);
     let secrets = secrets
         .chain(access.basic.iter().map(|basic| &basic.secret))
@@ -69,10 +69,10 @@ fn references(parsed: &Parsed) -> impl Iterator<Item = ObjectId> {
     let servers = access.external.iter().flat_map(|external| &external.server);
     let servers = servers.chain(upstream.mirror.iter().map(|mirror| &mirror.server));
     let subrequests = servers.filter_map(|server| Some(ServiceHost::parse(&server.host)?.service));
-    let services = parsed.services().chain(subrequests).map(|name| ObjectId::new("Service", name));
+    let services = parsed.services().chain(subrequests).map(|name| ObjectId::new(ObjectKind::Service, name));
     services
-        .chain(secrets.map(of("Secret")))
-        .chain(config_maps.map(of("ConfigMap")))
-        .chain(access.policies.iter().map(of("RoutePolicy")))
+        .chain(secrets.map(of(ObjectKind::Secret)))
+        .chain(config_maps.map(of(ObjectKind::ConfigMap)))
+        .chain(access.policies.iter().map(of(ObjectKind::RoutePolicy)))
         .chain(access.policies.first().map(|_| cost::policy_data(&parsed.key.namespace)))
 }

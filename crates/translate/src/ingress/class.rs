@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::rules::FleetView;
 use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName, Settings};
-use crate::objects::{FLEET_GROUP, Ingress, IngressClass, NamespacedName, Object};
+use crate::objects::{FLEET_GROUP, Ingress, IngressClass, NamespacedName, Object, ObjectKind};
 
 /// The deprecated predecessor of `spec.ingressClassName`.
 const LEGACY: &str = "kubernetes.io/ingress.class";
@@ -141,10 +141,12 @@ pub(crate) fn resolve(view: &dyn ClassView, ingress: &Ingress) -> Class {
 pub(crate) fn fleet_of(settings: &Settings, class: &IngressClass) -> Result<FleetName, String> {
     match &class.spec.parameters {
         None => Ok(settings.default_fleet.clone()),
-        Some(p) if p.api_group != FLEET_GROUP || p.kind != "ProxyFleet" || p.scope != "Namespace" => Err(format!(
-            "the parameters of IngressClass {} do not reference a ProxyFleet of {FLEET_GROUP} with scope Namespace",
-            class.metadata.name()
-        )),
+        Some(p) if p.api_group != FLEET_GROUP || p.kind != ObjectKind::ProxyFleet || p.scope != "Namespace" => {
+            Err(format!(
+                "the parameters of IngressClass {} do not reference a ProxyFleet of {FLEET_GROUP} with scope Namespace",
+                class.metadata.name()
+            ))
+        }
         // The fleet of a Gateway has `_` in its name.
         Some(p) if p.name.contains('_') => {
             Err(format!("the parameters of IngressClass {} have an invalid name", class.metadata.name()))

@@ -23,8 +23,12 @@ pub(crate) mod tls;
 
 use config::ObjectRef;
 
-use crate::objects::NamespacedName;
+use crate::objects::{NamespacedName, ObjectKind};
 
 pub(crate) fn object_ref(key: &NamespacedName) -> ObjectRef {
-    ObjectRef { kind: "Ingress".to_owned(), namespace: key.namespace.to_string(), name: key.name.to_string() }
+    ObjectRef {
+        kind: ObjectKind::Ingress.to_string(),
+        namespace: key.namespace.to_string(),
+        name: key.name.to_string(),
+    }
 }

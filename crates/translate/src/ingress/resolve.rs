@@ -11,7 +11,7 @@ use super::parse::Parsed;
 use super::rules::FleetView;
 use super::{canary, object_ref};
 use crate::model::{Finding, SecretFile, SharedResources, reasons};
-use crate::objects::{NamespacedName, ProxySettings, StringMap};
+use crate::objects::{NamespacedName, ObjectKind, ProxySettings, StringMap};
 use crate::references::address;
 use crate::references::certificate::CertificateState;
 use crate::references::files::{self, Files};
@@ -156,7 +156,7 @@ impl<'a> Resolver<'a> {
 
     fn client_auth(&mut self, wanted: &ClientCertificates) -> Result<(ClientAuth, SecretFile), String> {
         let ClientCertificates { secret, verify, depth, subject } = wanted.clone();
-        Referrer::ingress(&self.parsed.key.namespace).check(self.view, "Secret", &secret)?;
+        Referrer::ingress(&self.parsed.key.namespace).check(self.view, ObjectKind::Secret, &secret)?;
         let missing = || Err("ca.crt is missing; add the client CA bundle".to_owned());
         let read = self.files(&secret)?.ca_bundle.clone().unwrap_or_else(missing);
         let file = read.map_err(|why| unusable(&secret, &why))?;

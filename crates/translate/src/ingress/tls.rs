@@ -8,7 +8,7 @@ use super::parse::Parsed;
 use super::resolve::{self, ResolvedAnnotations};
 use super::rules::FleetView;
 use crate::model::{Finding, reasons};
-use crate::objects::{FINDINGS_MAX, NamespacedName};
+use crate::objects::{FINDINGS_MAX, NamespacedName, ObjectKind};
 use crate::references::acme;
 use crate::references::certificate::{Certificate, CertificateState};
 use crate::references::grant::Referrer;
@@ -81,7 +81,8 @@ fn acme_secret<'a>(view: &dyn FleetView, parsed: &'a Parsed, host: &Domain) -> O
 /// Returns whether the fleet may use its default certificate and that covers the host. Always false without ACME.
 fn default_covers(view: &dyn FleetView, parsed: &Parsed, host: &Domain) -> bool {
     parsed.default_certificate().is_some_and(|(namespace, secret)| {
-        Referrer::fleet(namespace).check(view, "Secret", secret).is_ok() && acme::covering(view, secret, host).is_some()
+        Referrer::fleet(namespace).check(view, ObjectKind::Secret, secret).is_ok()
+            && acme::covering(view, secret, host).is_some()
     })
 }
 

@@ -8,11 +8,10 @@ use serde_json::Value;
 use zeroize::Zeroize;
 
 use super::gateway::RawObject;
-use super::kind::KINDS;
 use super::validate::{self, Fault};
 use super::{
     BadSetting, DecodedRoutePolicy, FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName, Object,
-    ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes,
+    ObjectKind, ObjectMeta, PolicyTarget, ProxyFleet, RoutePolicySpec, Secret, SecretBytes,
 };
 
 /// An error from [`Object::from_value`].
@@ -66,50 +65,52 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         let why = "every object must have an apiVersion and a kind";
         return Err(fail("(unknown)", (field.to_owned(), "not set".to_owned(), why.to_owned())));
     }
-    let Some((_, versions, namespaced)) = KINDS.iter().find(|(k, _, _)| *k == kind) else {
+    let Some(kind) = ObjectKind::parse(&kind) else {
         return Err(DecodeError::UnknownKind { api_version, kind });
     };
     let group = |v: &str| v.rsplit_once('/').map_or(String::new(), |(g, _)| g.to_owned());
+    let versions = kind.api_versions();
     let wanted = versions[0];
     if !versions.contains(&api_version.as_str()) {
         // An old version such as networking.k8s.io/v1beta1 is an error. The same name in another group is another kind.
-        if group(&api_version) == group(wanted) || (kind == "Ingress" && group(&api_version) == "extensions") {
+        if group(&api_version) == group(wanted) || (kind == ObjectKind::Ingress && group(&api_version) == "extensions")
+        {
             let name = value.pointer("/metadata/name").and_then(Value::as_str).unwrap_or("(unnamed)").to_owned();
             let why = format!("this API version is no longer served; use {wanted}");
             return Err(fail(&format!("{kind}/{name}"), ("apiVersion".to_owned(), api_version, why)));
         }
-        return Err(DecodeError::UnknownKind { api_version, kind });
+        return Err(DecodeError::UnknownKind { api_version, kind: kind.to_string() });
     }
-    let name = prepare_metadata(&mut value, *namespaced);
+    let name = prepare_metadata(&mut value, kind.is_namespaced());
     let fail = |fault| fail(&format!("{kind}/{name}"), fault);
-    validate::metadata(&kind, *namespaced, &name).map_err(fail)?;
-    let decoded = match kind.as_str() {
-        "Ingress" => typed(value).map(Object::Ingress),
-        "IngressClass" => typed(value).map(Object::IngressClass),
-        "Service" => typed(value).map(Object::Service),
-        "EndpointSlice" => typed(value).map(Object::EndpointSlice),
-        "Secret" => secret(value).map(Object::Secret),
-        "ConfigMap" => typed(value).map(Object::ConfigMap),
-        "Namespace" => typed(value).map(Object::Namespace),
-        "ProxyFleet" => {
+    validate::metadata(kind, &name).map_err(fail)?;
+    let decoded = match kind {
+        ObjectKind::Ingress => typed(value).map(Object::Ingress),
+        ObjectKind::IngressClass => typed(value).map(Object::IngressClass),
+        ObjectKind::Service => typed(value).map(Object::Service),
+        ObjectKind::EndpointSlice => typed(value).map(Object::EndpointSlice),
+        ObjectKind::Secret => secret(value).map(Object::Secret),
+        ObjectKind::ConfigMap => typed(value).map(Object::ConfigMap),
+        ObjectKind::Namespace => typed(value).map(Object::Namespace),
+        ObjectKind::ProxyFleet => {
             let bad_settings = bad_settings(&mut value);
             typed(value).map(|fleet| Object::ProxyFleet(Box::new(ProxyFleet { bad_settings, ..fleet })))
         }
-        "ProxyFleetTemplate" => {
+        ObjectKind::ProxyFleetTemplate => {
             let bad_settings = bad_settings(&mut value);
             typed(value).map(|template| Object::FleetTemplate(FleetTemplate { bad_settings, ..template }))
         }
-        "RoutePolicy" => route_policy(value),
-        "GatewayClass" => gateway(value, GatewayObjectSpec::GatewayClass),
-        "Gateway" => gateway(value, GatewayObjectSpec::Gateway),
-        "ListenerSet" => gateway(value, GatewayObjectSpec::ListenerSet),
-        "HTTPRoute" => gateway(value, GatewayObjectSpec::HttpRoute),
-        "GRPCRoute" => gateway(value, GatewayObjectSpec::GrpcRoute),
-        "TLSRoute" => gateway(value, GatewayObjectSpec::TlsRoute),
-        "TCPRoute" => gateway(value, GatewayObjectSpec::TcpRoute),
-        "UDPRoute" => gateway(value, GatewayObjectSpec::UdpRoute),
-        "ReferenceGrant" => gateway(value, GatewayObjectSpec::ReferenceGrant),
-        _ => gateway(value, GatewayObjectSpec::BackendTlsPolicy),
+        ObjectKind::RoutePolicy => route_policy(value),
+        ObjectKind::GatewayClass => gateway(value, GatewayObjectSpec::GatewayClass),
+        ObjectKind::Gateway => gateway(value, GatewayObjectSpec::Gateway),
+        ObjectKind::ListenerSet => gateway(value, GatewayObjectSpec::ListenerSet),
+        ObjectKind::HttpRoute => gateway(value, GatewayObjectSpec::HttpRoute),
+        ObjectKind::GrpcRoute => gateway(value, GatewayObjectSpec::GrpcRoute),
+        ObjectKind::TlsRoute => gateway(value, GatewayObjectSpec::TlsRoute),
+        ObjectKind::TcpRoute => gateway(value, GatewayObjectSpec::TcpRoute),
+        ObjectKind::UdpRoute => gateway(value, GatewayObjectSpec::UdpRoute),
+        ObjectKind::ReferenceGrant => gateway(value, GatewayObjectSpec::ReferenceGrant),
+        ObjectKind::BackendTlsPolicy => gateway(value, GatewayObjectSpec::BackendTlsPolicy),
     };
     decoded.and_then(finish).map_err(fail)
 }

@@ -7,6 +7,7 @@ use gateway_types::{
 use serde::{Deserialize, Deserializer};
 use serde_ignored::Path;
 
+use super::ObjectKind;
 use super::meta::ObjectMeta;
 use super::route_policy::RoutePolicySpec;
 
@@ -67,19 +68,19 @@ impl DecodedRoutePolicy {
 
 impl GatewayObject {
     /// Returns the `kind`.
-    pub fn kind(&self) -> &'static str {
+    pub fn kind(&self) -> ObjectKind {
         match &self.spec {
-            GatewayObjectSpec::GatewayClass(_) => "GatewayClass",
-            GatewayObjectSpec::Gateway(_) => "Gateway",
-            GatewayObjectSpec::ListenerSet(_) => "ListenerSet",
-            GatewayObjectSpec::HttpRoute(_) => "HTTPRoute",
-            GatewayObjectSpec::GrpcRoute(_) => "GRPCRoute",
-            GatewayObjectSpec::TlsRoute(_) => "TLSRoute",
-            GatewayObjectSpec::TcpRoute(_) => "TCPRoute",
-            GatewayObjectSpec::UdpRoute(_) => "UDPRoute",
-            GatewayObjectSpec::ReferenceGrant(_) => "ReferenceGrant",
-            GatewayObjectSpec::BackendTlsPolicy(_) => "BackendTLSPolicy",
-            GatewayObjectSpec::RoutePolicy(_) => "RoutePolicy",
+            GatewayObjectSpec::GatewayClass(_) => ObjectKind::GatewayClass,
+            GatewayObjectSpec::Gateway(_) => ObjectKind::Gateway,
+            GatewayObjectSpec::ListenerSet(_) => ObjectKind::ListenerSet,
+            GatewayObjectSpec::HttpRoute(_) => ObjectKind::HttpRoute,
+            GatewayObjectSpec::GrpcRoute(_) => ObjectKind::GrpcRoute,
+            GatewayObjectSpec::TlsRoute(_) => ObjectKind::TlsRoute,
+            GatewayObjectSpec::TcpRoute(_) => ObjectKind::TcpRoute,
+            GatewayObjectSpec::UdpRoute(_) => ObjectKind::UdpRoute,
+            GatewayObjectSpec::ReferenceGrant(_) => ObjectKind::ReferenceGrant,
+            GatewayObjectSpec::BackendTlsPolicy(_) => ObjectKind::BackendTlsPolicy,
+            GatewayObjectSpec::RoutePolicy(_) => ObjectKind::RoutePolicy,
         }
     }
 

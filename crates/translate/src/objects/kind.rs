@@ -1,37 +1,33 @@
-//! These are the supported kinds and their API versions.
+//! Lists the supported kinds and their API versions.
 
-use std::cmp::Ordering;
-use std::sync::{Arc, LazyLock};
+use std::fmt;
 
-/// A supported kind, its API versions (preferred first), and whether it is namespaced.
-pub(super) type KnownKind = (&'static str, &'static [&'static str], bool);
-
-pub(super) const KINDS: [KnownKind; 20] = [
-    ("Ingress", &["networking.k8s.io/v1"], true),
-    ("IngressClass", &["networking.k8s.io/v1"], false),
-    ("Service", &["v1"], true),
-    ("EndpointSlice", &["discovery.k8s.io/v1"], true),
-    ("Secret", &["v1"], true),
-    ("ConfigMap", &["v1"], true),
-    ("Namespace", &["v1"], false),
-    ("ProxyFleet", &["scalws.io/v1alpha1"], true),
-    ("ProxyFleetTemplate", &["scalws.io/v1alpha1"], true),
-    ("RoutePolicy", &["scalws.io/v1alpha1"], true),
-    ("GatewayClass", GATEWAY_VERSIONS, false),
-    ("Gateway", GATEWAY_VERSIONS, true),
-    ("ListenerSet", GATEWAY_VERSIONS, true),
-    ("HTTPRoute", GATEWAY_VERSIONS, true),
-    ("GRPCRoute", GATEWAY_VERSIONS, true),
-    ("TLSRoute", GATEWAY_VERSIONS, true),
-    ("TCPRoute", GATEWAY_VERSIONS, true),
-    ("UDPRoute", GATEWAY_VERSIONS, true),
-    ("ReferenceGrant", GATEWAY_VERSIONS, true),
-    ("BackendTLSPolicy", GATEWAY_VERSIONS, true),
-];
-
-/// Returns every supported kind with its preferred `apiVersion`.
-pub fn supported_kinds() -> impl Iterator<Item = (&'static str, &'static str)> {
-    KINDS.into_iter().map(|(kind, versions, _)| (kind, versions[0]))
+/// A kind that translation reads. The variants sort like their names.
+///
+/// A kind that a user writes in a reference stays a string, and can be compared with this type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "their names are those of the kinds")]
+pub enum ObjectKind {
+    BackendTlsPolicy,
+    ConfigMap,
+    EndpointSlice,
+    GrpcRoute,
+    Gateway,
+    GatewayClass,
+    HttpRoute,
+    Ingress,
+    IngressClass,
+    ListenerSet,
+    Namespace,
+    ProxyFleet,
+    ProxyFleetTemplate,
+    ReferenceGrant,
+    RoutePolicy,
+    Secret,
+    Service,
+    TcpRoute,
+    TlsRoute,
+    UdpRoute,
 }
 
 /// The fields that are decoded are the same in all these versions.
@@ -42,31 +38,122 @@ const GATEWAY_VERSIONS: &[&str] = &[
     "gateway.networking.k8s.io/v1alpha2",
 ];
 
-/// The name of a kind, in one word. Names of supported kinds are interned, so equal ones compare by address.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct KindName(Arc<String>);
+impl ObjectKind {
+    /// Every kind, in order.
+    pub const ALL: [ObjectKind; 20] = [
+        ObjectKind::BackendTlsPolicy,
+        ObjectKind::ConfigMap,
+        ObjectKind::EndpointSlice,
+        ObjectKind::GrpcRoute,
+        ObjectKind::Gateway,
+        ObjectKind::GatewayClass,
+        ObjectKind::HttpRoute,
+        ObjectKind::Ingress,
+        ObjectKind::IngressClass,
+        ObjectKind::ListenerSet,
+        ObjectKind::Namespace,
+        ObjectKind::ProxyFleet,
+        ObjectKind::ProxyFleetTemplate,
+        ObjectKind::ReferenceGrant,
+        ObjectKind::RoutePolicy,
+        ObjectKind::Secret,
+        ObjectKind::Service,
+        ObjectKind::TcpRoute,
+        ObjectKind::TlsRoute,
+        ObjectKind::UdpRoute,
+    ];
 
-impl KindName {
-    pub(super) fn new(name: &str) -> KindName {
-        static NAMES: LazyLock<[KindName; KINDS.len()]> =
-            LazyLock::new(|| KINDS.map(|(kind, _, _)| KindName(Arc::new(kind.to_owned()))));
-        let known = NAMES.iter().find(|kind| kind.as_str() == name);
-        known.cloned().unwrap_or_else(|| KindName(Arc::new(name.to_owned())))
+    /// Returns the kind with this name, if it is supported.
+    pub fn parse(name: &str) -> Option<ObjectKind> {
+        ObjectKind::ALL.into_iter().find(|kind| kind.as_str() == name)
     }
 
-    pub(super) fn as_str(&self) -> &str {
-        &self.0
+    /// Returns the value of `kind`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            ObjectKind::BackendTlsPolicy => "BackendTLSPolicy",
+            ObjectKind::ConfigMap => "ConfigMap",
+            ObjectKind::EndpointSlice => "EndpointSlice",
+            ObjectKind::GrpcRoute => "GRPCRoute",
+            ObjectKind::Gateway => "Gateway",
+            ObjectKind::GatewayClass => "GatewayClass",
+            ObjectKind::HttpRoute => "HTTPRoute",
+            ObjectKind::Ingress => "Ingress",
+            ObjectKind::IngressClass => "IngressClass",
+            ObjectKind::ListenerSet => "ListenerSet",
+            ObjectKind::Namespace => "Namespace",
+            ObjectKind::ProxyFleet => "ProxyFleet",
+            ObjectKind::ProxyFleetTemplate => "ProxyFleetTemplate",
+            ObjectKind::ReferenceGrant => "ReferenceGrant",
+            ObjectKind::RoutePolicy => "RoutePolicy",
+            ObjectKind::Secret => "Secret",
+            ObjectKind::Service => "Service",
+            ObjectKind::TcpRoute => "TCPRoute",
+            ObjectKind::TlsRoute => "TLSRoute",
+            ObjectKind::UdpRoute => "UDPRoute",
+        }
+    }
+
+    /// Returns the supported values of `apiVersion`, the preferred one first.
+    pub fn api_versions(self) -> &'static [&'static str] {
+        use ObjectKind::*;
+        match self {
+            ConfigMap | Namespace | Secret | Service => &["v1"],
+            EndpointSlice => &["discovery.k8s.io/v1"],
+            Ingress | IngressClass => &["networking.k8s.io/v1"],
+            ProxyFleet | ProxyFleetTemplate | RoutePolicy => &["scalws.io/v1alpha1"],
+            BackendTlsPolicy | Gateway | GatewayClass | ListenerSet | ReferenceGrant => GATEWAY_VERSIONS,
+            GrpcRoute | HttpRoute | TcpRoute | TlsRoute | UdpRoute => GATEWAY_VERSIONS,
+        }
+    }
+
+    /// Returns whether objects of the kind have a namespace.
+    pub fn is_namespaced(self) -> bool {
+        !matches!(self, ObjectKind::GatewayClass | ObjectKind::IngressClass | ObjectKind::Namespace)
+    }
+
+    /// Returns whether this is a route of the Gateway API.
+    pub fn is_route(self) -> bool {
+        use ObjectKind::*;
+        matches!(self, GrpcRoute | HttpRoute | TcpRoute | TlsRoute | UdpRoute)
+    }
+
+    /// Returns whether objects of the kind have listeners that routes attach to.
+    pub fn is_parent(self) -> bool {
+        matches!(self, ObjectKind::Gateway | ObjectKind::ListenerSet)
+    }
+
+    /// Returns whether this is a policy.
+    pub fn is_policy(self) -> bool {
+        matches!(self, ObjectKind::BackendTlsPolicy | ObjectKind::RoutePolicy)
     }
 }
 
-impl Ord for KindName {
-    fn cmp(&self, other: &KindName) -> Ordering {
-        if Arc::ptr_eq(&self.0, &other.0) { Ordering::Equal } else { self.0.cmp(&other.0) }
+impl fmt::Display for ObjectKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
     }
 }
 
-impl PartialOrd for KindName {
-    fn partial_cmp(&self, other: &KindName) -> Option<Ordering> {
-        Some(self.cmp(other))
+impl PartialEq<ObjectKind> for &str {
+    fn eq(&self, kind: &ObjectKind) -> bool {
+        *self == kind.as_str()
+    }
+}
+
+impl PartialEq<ObjectKind> for String {
+    fn eq(&self, kind: &ObjectKind) -> bool {
+        self == kind.as_str()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ObjectKind;
+
+    #[test]
+    fn kinds_sort_like_their_names() {
+        assert!(ObjectKind::ALL.is_sorted());
+        assert!(ObjectKind::ALL.map(ObjectKind::as_str).is_sorted());
     }
 }

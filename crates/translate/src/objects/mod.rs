@@ -29,8 +29,6 @@ use std::sync::Arc;
 
 use config::ObjectRef;
 
-use kind::KindName;
-
 pub use crd::{fleet_definition, fleet_template_definition, route_policy_definition, settings_schema};
 pub use decode::{DecodeError, LAST_APPLIED};
 pub use fleet_template::{
@@ -43,7 +41,7 @@ pub use ingress::{
     PortRef, ResourceBackend, Rule, ServiceBackend,
 };
 pub use ingress_settings::{IngressSettings, RouteDefaults};
-pub use kind::supported_kinds;
+pub use kind::ObjectKind;
 pub(crate) use label_selector::selects;
 pub use listener_settings::{
     AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
@@ -115,17 +113,17 @@ impl Object {
     }
 
     /// Returns the `kind`.
-    pub fn kind(&self) -> &'static str {
+    pub fn kind(&self) -> ObjectKind {
         match self {
-            Object::Ingress(_) => "Ingress",
-            Object::IngressClass(_) => "IngressClass",
-            Object::Service(_) => "Service",
-            Object::EndpointSlice(_) => "EndpointSlice",
-            Object::Secret(_) => "Secret",
-            Object::ConfigMap(_) => "ConfigMap",
-            Object::Namespace(_) => "Namespace",
-            Object::ProxyFleet(_) => "ProxyFleet",
-            Object::FleetTemplate(_) => "ProxyFleetTemplate",
+            Object::Ingress(_) => ObjectKind::Ingress,
+            Object::IngressClass(_) => ObjectKind::IngressClass,
+            Object::Service(_) => ObjectKind::Service,
+            Object::EndpointSlice(_) => ObjectKind::EndpointSlice,
+            Object::Secret(_) => ObjectKind::Secret,
+            Object::ConfigMap(_) => ObjectKind::ConfigMap,
+            Object::Namespace(_) => ObjectKind::Namespace,
+            Object::ProxyFleet(_) => ObjectKind::ProxyFleet,
+            Object::FleetTemplate(_) => ObjectKind::ProxyFleetTemplate,
             Object::Gateway(o) => o.kind(),
         }
     }
@@ -216,19 +214,25 @@ impl Object {
 /// Identifies an object and is cheap to clone. Sorts like [`ObjectRef`].
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ObjectId {
-    kind: KindName,
+    kind: ObjectKind,
     key: NamespacedName,
 }
 
 impl ObjectId {
     /// Creates an ID from a `kind` and a name.
-    pub fn new(kind: &str, key: NamespacedName) -> ObjectId {
-        ObjectId { kind: KindName::new(kind), key }
+    pub fn new(kind: ObjectKind, key: NamespacedName) -> ObjectId {
+        ObjectId { kind, key }
+    }
+
+    /// Returns the ID of a reference, or `None` if its kind is not supported.
+    pub fn of(reference: &ObjectRef) -> Option<ObjectId> {
+        let kind = ObjectKind::parse(&reference.kind)?;
+        Some(ObjectId::new(kind, NamespacedName::new(&reference.namespace, &reference.name)))
     }
 
     /// Returns the `kind`.
-    pub fn kind(&self) -> &str {
-        self.kind.as_str()
+    pub fn kind(&self) -> ObjectKind {
+        self.kind
     }
 
     /// Returns the namespace and name.
@@ -239,13 +243,7 @@ impl ObjectId {
     /// Converts the ID to owned strings.
     pub fn reference(&self) -> ObjectRef {
         let (namespace, name) = (self.key.namespace.to_string(), self.key.name.to_string());
-        ObjectRef { kind: self.kind().to_owned(), namespace, name }
-    }
-}
-
-impl From<&ObjectRef> for ObjectId {
-    fn from(reference: &ObjectRef) -> ObjectId {
-        ObjectId::new(&reference.kind, NamespacedName::new(&reference.namespace, &reference.name))
+        ObjectRef { kind: self.kind.to_string(), namespace, name }
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId, PolicyTarget};
+use super::{GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId, ObjectKind, PolicyTarget};
 
 impl PolicyTarget {
     /// Returns the object that a policy in `namespace` targets, or `None` if the kind is not supported.
     pub(crate) fn id(&self, namespace: &str) -> Option<ObjectId> {
         let kind = PolicyTarget::KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(&self.kind))?;
-        Some(ObjectId::new(kind, NamespacedName::new(namespace, &self.name)))
+        Some(ObjectId::new(ObjectKind::parse(kind)?, NamespacedName::new(namespace, &self.name)))
     }
 }
 

@@ -1,6 +1,8 @@
 //! These checks repeat the API server validation that translation relies on (`pkg/apis/*/validation`).
 
-use super::{AddressType, Backend, EndpointSlice, Ingress, IngressClass, NamespacedName, ProxyFleet, Service};
+use super::{
+    AddressType, Backend, EndpointSlice, Ingress, IngressClass, NamespacedName, ObjectKind, ProxyFleet, Service,
+};
 
 /// A validation error: field, value and reason.
 pub(super) type Fault = (String, String, String);
@@ -36,16 +38,16 @@ fn is_port_name(text: &str) -> bool {
         && text.bytes().any(|b| b.is_ascii_lowercase())
 }
 
-pub(super) fn metadata(kind: &str, namespaced: bool, name: &NamespacedName) -> Result<(), Fault> {
+pub(super) fn metadata(kind: ObjectKind, name: &NamespacedName) -> Result<(), Fault> {
     let right = match kind {
-        "Service" | "Namespace" => is_label(&name.name),
+        ObjectKind::Service | ObjectKind::Namespace => is_label(&name.name),
         _ => is_subdomain(&name.name),
     };
     if !right {
         let why = "must be a name of lower-case letters, digits, '-' and '.' (RFC 1123)";
         return fault("metadata.name", &*name.name, why);
     }
-    if namespaced && !is_label(&name.namespace) {
+    if kind.is_namespaced() && !is_label(&name.namespace) {
         return fault("metadata.namespace", &*name.namespace, "must be a label of lower-case letters, digits and '-'");
     }
     Ok(())

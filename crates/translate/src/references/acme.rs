@@ -6,7 +6,7 @@ use super::ReferenceView;
 use super::certificate::CertificateState;
 use crate::cluster::{FleetName, Settings};
 use crate::model::{AcmeChallenge, AcmeHost};
-use crate::objects::{NamespacedName, ObjectId, Secret, StringMap};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind, Secret, StringMap};
 
 /// Returns whether cert-manager creates the Secrets of an object with these annotations.
 pub(crate) fn uses_cert_manager(annotations: &StringMap) -> bool {
@@ -36,7 +36,7 @@ pub(crate) fn challenge(settings: &Settings, secret: &Secret) -> Option<(FleetNa
     if secret_of(settings, &host).as_ref() != Some(key) || body.check(&token).is_err() || host.namespace.len() > 63 {
         return None;
     }
-    let origin = vec![ObjectId::new("Secret", key.clone()).reference()];
+    let origin = vec![ObjectId::new(ObjectKind::Secret, key.clone()).reference()];
     let resource = Envelope::with_body(host.challenge_id(&token), origin, None, &Body::Challenge(body));
     Some((host.fleet, resource))
 }

@@ -10,7 +10,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use zeroize::Zeroizing;
 
 use super::pem;
-use crate::objects::{DATA_DROPPED, NamespacedName, ObjectId, Secret, SecretBytes};
+use crate::objects::{DATA_DROPPED, NamespacedName, ObjectId, ObjectKind, Secret, SecretBytes};
 
 /// The size limit of a PEM chain. Real chains have a few kilobytes, and clients accept about 64 KiB.
 const CHAIN_BYTES_MAX: usize = 256 << 10;
@@ -177,7 +177,12 @@ fn order(links: &[Link], leaf: usize) -> Vec<usize> {
 pub(crate) fn resource(name: &CertificateName, certificate: &Certificate) -> Resource {
     let body = CertificateBody { chain: certificate.chain.clone(), key: certificate.digest.clone() };
     let id = ResourceId { kind: Kind::Certificate, name: name.to_name() };
-    Envelope::with_body(id, vec![ObjectId::new("Secret", secret_of(name)).reference()], None, &Body::Certificate(body))
+    Envelope::with_body(
+        id,
+        vec![ObjectId::new(ObjectKind::Secret, secret_of(name)).reference()],
+        None,
+        &Body::Certificate(body),
+    )
 }
 
 pub(crate) fn secret_of(certificate: &CertificateName) -> NamespacedName {

@@ -3,7 +3,7 @@
 use gateway_types::{GrantFrom, GrantTo};
 
 use super::ReferenceView;
-use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName};
+use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectKind};
 
 /// The start of the error for a reference without a grant.
 pub(crate) const NOT_GRANTED: &str = "no valid ReferenceGrant allows the reference";
@@ -18,25 +18,25 @@ pub(crate) trait GrantView: ReferenceView {
 #[derive(Clone, Copy)]
 pub(crate) struct Referrer<'a> {
     pub(crate) group: &'a str,
-    pub(crate) kind: &'a str,
+    pub(crate) kind: ObjectKind,
     pub(crate) namespace: &'a str,
 }
 
 impl<'a> Referrer<'a> {
     pub(crate) fn ingress(namespace: &'a str) -> Referrer<'a> {
-        Referrer { group: "networking.k8s.io", kind: "Ingress", namespace }
+        Referrer { group: "networking.k8s.io", kind: ObjectKind::Ingress, namespace }
     }
 
     pub(crate) fn route_policy(namespace: &'a str) -> Referrer<'a> {
-        Referrer { group: "scalws.io", kind: "RoutePolicy", namespace }
+        Referrer { group: "scalws.io", kind: ObjectKind::RoutePolicy, namespace }
     }
 
     pub(crate) fn fleet(namespace: &'a str) -> Referrer<'a> {
-        Referrer { group: "scalws.io", kind: "ProxyFleet", namespace }
+        Referrer { group: "scalws.io", kind: ObjectKind::ProxyFleet, namespace }
     }
 
     /// Checks a reference to an object of the core group. The error does not reveal whether the object exists.
-    pub(crate) fn check(self, view: &dyn GrantView, kind: &str, to: &NamespacedName) -> Result<(), String> {
+    pub(crate) fn check(self, view: &dyn GrantView, kind: ObjectKind, to: &NamespacedName) -> Result<(), String> {
         let Referrer { group, kind: own_kind, namespace } = self;
         if *namespace == *to.namespace {
             return Ok(());

@@ -9,7 +9,7 @@ use config::{
 
 use super::backend::ServiceInfo;
 use crate::model::{BackendRef, SecretFile, ServicePool, SharedResources};
-use crate::objects::NamespacedName;
+use crate::objects::{NamespacedName, ObjectKind};
 
 /// The variant prefix of a pool that connects to the cluster IP.
 const CLUSTER_IP: &str = "ip";
@@ -112,8 +112,11 @@ fn service_pool(name: &PoolName, info: &ServiceInfo, options: PoolOptions<'_>) -
         None => MemberSource::Set(set_name(name)),
         Some(host) => MemberSource::Dns { host: host.clone(), port: info.external_port(name.port) },
     };
-    let origin =
-        ObjectRef { kind: "Service".to_owned(), namespace: name.namespace.clone(), name: name.service.clone() };
+    let origin = ObjectRef {
+        kind: ObjectKind::Service.to_string(),
+        namespace: name.namespace.clone(),
+        name: name.service.clone(),
+    };
     resource(name, vec![origin], PoolBody { members, protocol: options.protocol, tls: options.tls, restriction: None })
 }
 

@@ -12,7 +12,7 @@ use super::backend::ServiceInfo;
 use super::grant::{GrantView, Referrer};
 use super::pool::{self, Server};
 use crate::model::{BackendRef, ServicePool, SharedResources};
-use crate::objects::{NamespacedName, PortRef, Tenancy};
+use crate::objects::{NamespacedName, ObjectKind, PortRef, Tenancy};
 
 /// The fleet's allow list.
 pub(crate) const SETTING: &str = "spec.settings.tenancy.subrequestTargets";
@@ -70,7 +70,11 @@ impl SubrequestTarget {
                 let found = info.find(&PortRef { number: server.port, ..PortRef::default() })?;
                 info.external.is_none().then_some((found.port, info.has_selector))
             };
-            Some(ServiceTarget { grant: from.check(view, "Service", &name), endpoints: info.and_then(endpoints), name })
+            Some(ServiceTarget {
+                grant: from.check(view, ObjectKind::Service, &name),
+                endpoints: info.and_then(endpoints),
+                name,
+            })
         });
         SubrequestTarget { server: server.clone(), namespace: from.namespace.to_owned(), service }
     }

@@ -21,7 +21,7 @@ use crate::gateway::route::policies::PolicyView;
 use crate::gateway::route::{self, Route};
 use crate::gateway::uncovered;
 use crate::model::{Draft, Finding, HostKey};
-use crate::objects::{FleetTemplate, GatewayObject, NamespacedName, Object, ObjectId, StringMap};
+use crate::objects::{FleetTemplate, GatewayObject, NamespacedName, Object, ObjectId, ObjectKind, StringMap};
 use crate::references::route_policy::TargetPolicies;
 use crate::route_policy::{self, NamespacePolicies, TargetView};
 use crate::tenancy::port_owner::PortOwner;
@@ -196,7 +196,7 @@ impl AttachedView for View<'_> {
 impl RouteView for View<'_> {
     fn client_certificate(&self, gateway: &NamespacedName) -> ClientCertificate {
         self.reads(|| Key::ClientCertificate(gateway.clone()));
-        let resolved = self.stages.gateway.resolved.get(&ObjectId::new("Gateway", gateway.clone()))?;
+        let resolved = self.stages.gateway.resolved.get(&ObjectId::new(ObjectKind::Gateway, gateway.clone()))?;
         resolved.client_certificate.clone().map(Result::ok)
     }
 }

@@ -12,7 +12,7 @@ use crate::ingress::class::{self, ClassChoice};
 use crate::ingress::hosts::{AliasClaim, Mode};
 use crate::ingress::parse::Parsed;
 use crate::model::HostKey;
-use crate::objects::{NamespacedName, Object, ObjectId};
+use crate::objects::{NamespacedName, Object, ObjectId, ObjectKind};
 use crate::references::{acme, certificate};
 use crate::tenancy::required_policies;
 
@@ -57,8 +57,11 @@ pub(crate) enum Unit {
     Canary(NamespacedName),
     /// Builds the fragments and draft of a route.
     RouteOutput(ObjectId),
-    /// Builds the draft of a ListenerSet or, after all of them (`true`), of a Gateway.
-    ParentStatus(bool, ObjectId),
+    /// Builds the draft of a ListenerSet or, after all of them, of a Gateway.
+    ParentStatus {
+        is_gateway: bool,
+        id: ObjectId,
+    },
     PolicyStatus(ObjectId),
     ClassStatus(ObjectId),
     /// Builds the listeners, default backend and draft of a fleet.
@@ -78,7 +81,7 @@ impl Key {
             Key::Tls(key) => Some(Unit::Output(key.clone())),
             Key::AliasClaims(key) => Some(Unit::Alias(key.clone())),
             Key::Claims(key) => Some(Unit::host(key.clone())),
-            Key::PoliciesOf(id) if id.kind().ends_with("Route") => Some(Unit::RouteOutput(id.clone())),
+            Key::PoliciesOf(id) if id.kind().is_route() => Some(Unit::RouteOutput(id.clone())),
             _ => None,
         }
     }
@@ -126,14 +129,14 @@ impl Unit {
     }
 
     pub(crate) fn parent_status(id: ObjectId) -> Unit {
-        Unit::ParentStatus(id.kind() == "Gateway", id)
+        Unit::ParentStatus { is_gateway: id.kind() == ObjectKind::Gateway, id }
     }
 
     /// Returns the first unit of a Gateway, ListenerSet or route.
     pub(crate) fn first_of(id: &ObjectId) -> Option<Unit> {
         match id.kind() {
-            "Gateway" | "ListenerSet" => Some(Unit::Parent(id.clone())),
-            kind => kind.ends_with("Route").then(|| Unit::Route(id.clone())),
+            ObjectKind::Gateway | ObjectKind::ListenerSet => Some(Unit::Parent(id.clone())),
+            kind => kind.is_route().then(|| Unit::Route(id.clone())),
         }
     }
 
@@ -156,7 +159,7 @@ impl Unit {
                 for (_, id) in
                     rules.into_iter().flat_map(|rules| required_policies::references(&rules.settings.tenancy))
                 {
-                    keys.push(if id.kind() == "Gateway" {
+                    keys.push(if id.kind() == ObjectKind::Gateway {
                         Key::Parent(id)
                     } else {
                         Key::RoutePolicy(id.key().clone())
@@ -173,7 +176,7 @@ impl Unit {
                 let route = stages.gateway.routes.get(id);
                 keys = route.map(|route| gateway_reads::route_output(cluster, stages, route)).unwrap_or_default();
             }
-            Unit::ParentStatus(_, id) => keys = gateway_reads::parent_status(stages, id),
+            Unit::ParentStatus { id, .. } => keys = gateway_reads::parent_status(stages, id),
             Unit::PolicyStatus(id) => keys = gateway_reads::policy_status(cluster, id),
             Unit::ClassStatus(id) => keys = gateway_reads::class(cluster, &id.key().name),
             Unit::Parse(key) => {

@@ -19,7 +19,7 @@ use crate::ingress::path_claims::{Contender, PathSlot};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::tls::{self, TlsChoices};
 use crate::model::{Draft, Finding, HostKey, reasons};
-use crate::objects::{ConfigMap, FINDINGS_MAX, Ingress, IngressClass, NamespacedName, ProxyFleet, Secret};
+use crate::objects::{ConfigMap, FINDINGS_MAX, Ingress, IngressClass, NamespacedName, ObjectKind, ProxyFleet, Secret};
 use crate::references::backend::{self, BackendState, ServiceInfo};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
@@ -105,10 +105,12 @@ impl<'a> View<'a> {
             self.rules(fleet).into_iter().flat_map(|rules| required_policies::references(&rules.settings.tenancy));
         let missing = references.filter_map(|(field, id)| {
             let effect = match id.kind() {
-                "Gateway" if self.parent(&id).is_none_or(|gateway| gateway.fleet.as_ref() != Some(fleet)) => {
+                ObjectKind::Gateway if self.parent(&id).is_none_or(|gateway| gateway.fleet.as_ref() != Some(fleet)) => {
                     " in this fleet, so the policy applies to no route"
                 }
-                "RoutePolicy" if self.route_policy(id.key()).is_none() => ", so whatever requires it is not served",
+                ObjectKind::RoutePolicy if self.route_policy(id.key()).is_none() => {
+                    ", so whatever requires it is not served"
+                }
                 _ => return None,
             };
             Some(Finding::warning(

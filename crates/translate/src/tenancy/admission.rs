@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cost::Usage;
 use crate::collections::Table;
-use crate::objects::{Budget, ObjectId};
+use crate::objects::{Budget, ObjectId, ObjectKind};
 
 /// What refused objects may cost beyond the budget, to keep their claims.
 const CLAIMS_BYTES: u64 = 32 << 20;
@@ -24,8 +24,8 @@ pub(crate) struct Age {
 impl Age {
     pub(crate) fn new(created: i64, id: ObjectId) -> Age {
         let rank = match id.kind() {
-            "Gateway" | "ListenerSet" => 0,
-            "Ingress" => 1,
+            ObjectKind::Gateway | ObjectKind::ListenerSet => 0,
+            ObjectKind::Ingress => 1,
             _ => 2,
         };
         Age { created, rank, id }
@@ -296,7 +296,7 @@ mod tests {
     /// Large enough for a few objects to exceed the limit for claims.
     const UNIT: u64 = 16 << 20;
 
-    fn id(kind: &str, number: u8) -> ObjectId {
+    fn id(kind: ObjectKind, number: u8) -> ObjectId {
         ObjectId::new(kind, NamespacedName::new("n", number.to_string()))
     }
 
@@ -325,7 +325,7 @@ mod tests {
     fn usage() -> impl Strategy<Value = Usage> {
         (1..5u64, prop::collection::btree_set(0..6u8, 0..3)).prop_map(|(units, references)| Usage {
             bytes: units * UNIT,
-            references: references.into_iter().map(|number| id("Secret", number)).collect(),
+            references: references.into_iter().map(|number| id(ObjectKind::Secret, number)).collect(),
         })
     }
 
@@ -339,14 +339,14 @@ mod tests {
         ) {
             let (mut admission, mut objects, mut results) = (Admission::default(), BTreeMap::new(), BTreeMap::new());
             for (changes, budget, sizes) in steps {
-                let sizes = (0..).zip(sizes).map(|(number, size)| (id("Secret", number), u64::from(size % 4) * UNIT));
+                let sizes = (0..).zip(sizes).map(|(number, size)| (id(ObjectKind::Secret, number), u64::from(size % 4) * UNIT));
                 let sizes: BTreeMap<_, _> = sizes.collect();
                 for (id, bytes) in &sizes {
                     admission.resize(id, *bytes);
                 }
                 let mut changed = BTreeSet::new();
                 for (number, usage) in changes {
-                    let age = Age::new(i64::from(number % 3), id(if number < 5 { "HTTPRoute" } else { "Ingress" }, number));
+                    let age = Age::new(i64::from(number % 3), id(if number < 5 { ObjectKind::HttpRoute } else { ObjectKind::Ingress }, number));
                     admission.remove(&age);
                     objects.remove(&age);
                     results.remove(&age);

@@ -5,7 +5,7 @@
 
 use crate::cluster::ClusterState;
 use crate::objects::{
-    DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId, RoutePolicySpec, json_len,
+    DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId, ObjectKind, RoutePolicySpec, json_len,
 };
 
 /// An object with its status.
@@ -24,7 +24,7 @@ const ENDPOINT: u64 = 192;
 const POLICIES_MAX: u64 = 24 << 20;
 
 /// The kind of [`policy_data`].
-pub(crate) const POLICY_DATA: &str = "Namespace";
+pub(crate) const POLICY_DATA: ObjectKind = ObjectKind::Namespace;
 
 /// Returns the cost of text, which is held once as written and once translated.
 pub(crate) fn text(bytes: usize) -> u64 {
@@ -69,7 +69,7 @@ impl Usage {
         references.sort_unstable();
         references.dedup();
         let cost = |id: &ObjectId| match id.kind() {
-            "Service" => SERVICE,
+            ObjectKind::Service => SERVICE,
             _ if id.key().name.is_empty() => 0,
             _ => REFERENCE,
         };
@@ -81,7 +81,7 @@ impl Usage {
 
 /// Returns a reference that stands for all RoutePolicies of a namespace that have `targetRefs`.
 pub(crate) fn attached_policies(namespace: &str) -> ObjectId {
-    ObjectId::new("RoutePolicy", NamespacedName::new(namespace, ""))
+    ObjectId::new(ObjectKind::RoutePolicy, NamespacedName::new(namespace, ""))
 }
 
 /// Returns a reference that stands for the Secrets, ConfigMaps and Services that the RoutePolicies and
@@ -94,18 +94,18 @@ pub(crate) fn policy_data(namespace: &str) -> ObjectId {
 pub(crate) fn affected_by(cluster: &ClusterState, object: &Object) -> impl Iterator<Item = ObjectId> + use<> {
     let namespace = &object.key().namespace;
     let own = match object {
-        Object::EndpointSlice(slice) => slice.service().map(|service| ObjectId::new("Service", service)),
+        Object::EndpointSlice(slice) => slice.service().map(|service| ObjectId::new(ObjectKind::Service, service)),
         Object::Service(_) | Object::Secret(_) | Object::ConfigMap(_) => Some(object.id()),
         _ => policy(object).map(|_| object.id()),
     };
     let may_be_policy_data = own.is_some() && cluster.policies(namespace).next().is_some();
-    let of_policies = (may_be_policy_data || object.kind().ends_with("Policy")).then(|| policy_data(namespace));
+    let of_policies = (may_be_policy_data || object.kind().is_policy()).then(|| policy_data(namespace));
     own.into_iter().chain(of_policies).chain(policy(object).map(|_| attached_policies(namespace)))
 }
 
 /// Returns the cost of the data behind a reference other than [`policy_data`]; 0 if the object does not exist.
 pub(crate) fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
-    if id.kind() == "RoutePolicy" && id.key().name.is_empty() {
+    if id.kind() == ObjectKind::RoutePolicy && id.key().name.is_empty() {
         let policies = cluster.route_policies(&id.key().namespace).into_iter().filter_map(|object| policy(object));
         let mut costs = policies.filter(|policy| !policy.spec.target_refs.is_empty()).map(of_policy);
         // Stopping at the limit bounds the text that is parsed.

@@ -8,7 +8,7 @@ use gateway_types::FrontendValidation;
 
 use crate::collections::{SmallMap, Table};
 use crate::model::{Claimant, HostKey, SecretFile};
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 
 /// The kind of a claim. Among claims of the same age, the first variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +35,7 @@ pub(crate) struct Claim {
 impl Claim {
     pub(crate) fn of_ingress(claimant: &Claimant) -> Claim {
         let (weak, created, source) =
-            (claimant.weak, claimant.created, ObjectId::new("Ingress", claimant.source.clone()));
+            (claimant.weak, claimant.created, ObjectId::new(ObjectKind::Ingress, claimant.source.clone()));
         Claim { weak, since: created, kind: ClaimKind::Ingress, created, source }
     }
 
@@ -81,12 +81,12 @@ pub(crate) enum ListenerMode {
 }
 
 impl ListenerMode {
-    pub(crate) fn route_kinds(self) -> &'static [&'static str] {
+    pub(crate) fn route_kinds(self) -> &'static [ObjectKind] {
         match self {
-            ListenerMode::Http | ListenerMode::Https => &["HTTPRoute", "GRPCRoute"],
-            ListenerMode::TlsTerminate | ListenerMode::TlsPassthrough => &["TLSRoute"],
-            ListenerMode::Tcp => &["TCPRoute"],
-            ListenerMode::Udp => &["UDPRoute"],
+            ListenerMode::Http | ListenerMode::Https => &[ObjectKind::HttpRoute, ObjectKind::GrpcRoute],
+            ListenerMode::TlsTerminate | ListenerMode::TlsPassthrough => &[ObjectKind::TlsRoute],
+            ListenerMode::Tcp => &[ObjectKind::TcpRoute],
+            ListenerMode::Udp => &[ObjectKind::UdpRoute],
         }
     }
 

@@ -2,7 +2,7 @@
 
 use config::Domain;
 
-use crate::objects::{NamespacedName, ObjectId, RequiredPolicy, Tenancy};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind, RequiredPolicy, Tenancy};
 
 fn name(reference: &str) -> NamespacedName {
     let (namespace, name) = reference.split_once('/').unwrap_or_default();
@@ -35,8 +35,10 @@ pub(crate) fn references(tenancy: &Tenancy) -> Vec<(String, ObjectId)> {
     let mut all = Vec::new();
     for (at, entry) in tenancy.required_policies.iter().enumerate() {
         let field = |name| format!("spec.settings.tenancy.requiredPolicies[{at}].{name}");
-        all.push((field("policy"), ObjectId::new("RoutePolicy", name(&entry.policy))));
-        all.extend(entry.gateway.iter().map(|gateway| (field("gateway"), ObjectId::new("Gateway", name(gateway)))));
+        all.push((field("policy"), ObjectId::new(ObjectKind::RoutePolicy, name(&entry.policy))));
+        all.extend(
+            entry.gateway.iter().map(|gateway| (field("gateway"), ObjectId::new(ObjectKind::Gateway, name(gateway)))),
+        );
     }
     all
 }

@@ -11,7 +11,7 @@ use crate::ingress::parse::{self, Parsed};
 use crate::ingress::resolve;
 use crate::ingress::rules::Rules;
 use crate::model::{Finding, Severity, reasons, shorten};
-use crate::objects::{DecodeError, FleetTemplate, Ingress, Namespaces, Object, ObjectId, ProxySettings};
+use crate::objects::{DecodeError, FleetTemplate, Ingress, Namespaces, Object, ObjectId, ObjectKind, ProxySettings};
 use crate::{fleet, full};
 
 /// The reasons of the findings that make an object invalid in itself.
@@ -98,7 +98,7 @@ fn ingress(classes: &Classes, ingress: Ingress) -> Checked {
     let mut exempt = strict.clone();
     exempt.tenancy.ignore_snippets = Namespaces(vec!["*".to_owned()]);
     exempt.tenancy.unverified_backends = Namespaces(vec!["*".to_owned()]);
-    let origin = ObjectId::new("Ingress", ingress.metadata.key.clone());
+    let origin = ObjectId::new(ObjectKind::Ingress, ingress.metadata.key.clone());
     let rules = Rules::new(&origin, exempt, &[], FleetSettings { http_port: 80, https_port: 443 });
     let parsed = parse::read(&ingress, None, Some(&rules), None, Vec::new());
 

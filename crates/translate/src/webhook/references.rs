@@ -18,7 +18,7 @@ use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::{class, output, resolve, tls};
 use crate::model::{Finding, HostKey, Severity, reasons};
 use crate::objects::{
-    ConfigMap, GatewayObject, Ingress, NamespacedName, Object, ObjectId, ObjectMeta, Secret, StringMap,
+    ConfigMap, GatewayObject, Ingress, NamespacedName, Object, ObjectId, ObjectKind, ObjectMeta, Secret, StringMap,
 };
 use crate::references::ReferenceView;
 use crate::references::backend::{self, ServiceInfo};
@@ -62,10 +62,10 @@ impl References {
         let services = parsed.routes().filter_map(|route| Some(Key::Backend(route.service.as_ref()?.0.clone())));
         let direct = services.chain(parsed.secrets().map(Key::Certificate));
         let objects = direct.chain(annotation_reads(&parsed)).filter_map(|key| match key {
-            Key::Backend(name) => Some(ObjectId::new("Service", name)),
-            Key::Certificate(name) | Key::Files(name) => Some(ObjectId::new("Secret", name)),
-            Key::ConfigMap(name) => Some(ObjectId::new("ConfigMap", name)),
-            Key::RoutePolicy(name) => Some(ObjectId::new("RoutePolicy", name)),
+            Key::Backend(name) => Some(ObjectId::new(ObjectKind::Service, name)),
+            Key::Certificate(name) | Key::Files(name) => Some(ObjectId::new(ObjectKind::Secret, name)),
+            Key::ConfigMap(name) => Some(ObjectId::new(ObjectKind::ConfigMap, name)),
+            Key::RoutePolicy(name) => Some(ObjectId::new(ObjectKind::RoutePolicy, name)),
             _ => None,
         });
         let objects: BTreeSet<_> = objects.filter(|id| id.key().namespace == parsed.key.namespace).collect();
@@ -81,7 +81,7 @@ impl References {
         let (mut services, mut missing) = (Vec::new(), BTreeSet::new());
         for id in &self.objects {
             match cluster.object(id) {
-                Some(service) if id.kind() == "Service" => services.push(Arc::clone(service)),
+                Some(service) if id.kind() == ObjectKind::Service => services.push(Arc::clone(service)),
                 Some(_) => {}
                 None => drop(missing.insert(id.clone())),
             }
@@ -211,7 +211,7 @@ impl<'a> View<'a> {
         }
     }
 
-    fn is_missing(&self, kind: &str, key: &NamespacedName) -> bool {
+    fn is_missing(&self, kind: ObjectKind, key: &NamespacedName) -> bool {
         self.missing.contains(&ObjectId::new(kind, key.clone()))
     }
 
@@ -224,7 +224,7 @@ impl<'a> View<'a> {
         };
         parsed.routes().filter(forwards).filter_map(move |route| {
             let backend @ (name, port) = route.service.as_ref()?;
-            let is_looked_up = self.services.contains_key(name) || self.is_missing("Service", name);
+            let is_looked_up = self.services.contains_key(name) || self.is_missing(ObjectKind::Service, name);
             (is_looked_up && seen.insert(backend)).then(|| output::service_port(self, route, name, port).err())?
         })
     }
@@ -236,19 +236,19 @@ impl ReferenceView for View<'_> {
     }
 
     fn certificate(&self, key: &NamespacedName) -> &CertificateState {
-        if self.is_missing("Secret", key) { &CertificateState::Missing } else { &self.certificate }
+        if self.is_missing(ObjectKind::Secret, key) { &CertificateState::Missing } else { &self.certificate }
     }
 
     fn files(&self, key: &NamespacedName) -> Option<&Files> {
-        (!self.is_missing("Secret", key)).then_some(&self.files)
+        (!self.is_missing(ObjectKind::Secret, key)).then_some(&self.files)
     }
 
     fn config_map(&self, key: &NamespacedName) -> Option<&ConfigMap> {
-        (!self.is_missing("ConfigMap", key)).then_some(&self.config_map)
+        (!self.is_missing(ObjectKind::ConfigMap, key)).then_some(&self.config_map)
     }
 
     fn route_policy(&self, key: &NamespacedName) -> Option<&RoutePolicy> {
-        (!self.is_missing("RoutePolicy", key)).then_some(&self.policy)
+        (!self.is_missing(ObjectKind::RoutePolicy, key)).then_some(&self.policy)
     }
 }
 

@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use serde_json::json;
 use translate::objects::{GatewayObject, GatewayObjectSpec};
-use translate::{Change, ClusterState, Engine, FleetName, Object, Settings, Translation, translate};
+use translate::{Change, ClusterState, Engine, FleetName, Object, ObjectKind, Settings, Translation, translate};
 
 use crate::support::gateway_api::manifest;
 use crate::support::{self, annotated_change, assert_consistent, change, settings};
@@ -126,8 +126,9 @@ fn closure(cluster: &ClusterState, whole: &Translation, fleet: &FleetName) -> Cl
     let mut settings = cluster.settings().clone();
     settings.fleets.retain(|name, _| name == fleet);
     // Omitting another fleet's class must not restore the built-in class that it hides.
-    let hides =
-        |object: &Object| object.kind() == "IngressClass" && object.metadata().name() == translate::BUILTIN_CLASS;
+    let hides = |object: &Object| {
+        object.kind() == ObjectKind::IngressClass && object.metadata().name() == translate::BUILTIN_CLASS
+    };
     settings.builtin_classes &= !cluster.iter().any(|object| hides(object));
     let mut closure = ClusterState::new(settings);
     let ours = |object: &Object| whole.drafts.get(&object.id()).is_some_and(|draft| draft.fleets.contains(fleet));

@@ -77,13 +77,13 @@ fn two_fleets(first: usize, second: usize) -> Engine {
 
 fn served(translation: &Translation, ingress: &str) -> Served {
     let id = ObjectRef { kind: "Ingress".to_owned(), namespace: "shop".to_owned(), name: ingress.to_owned() };
-    translation.drafts[&(&id).into()].served
+    translation.drafts[&translate::ObjectId::of(&id).unwrap()].served
 }
 
 /// Returns how much of a ProxyFleet is served and the reasons of its findings.
 fn fleet_status(translation: &Translation, name: &str) -> (Served, Vec<&'static str>) {
     let id = ObjectRef { kind: "ProxyFleet".to_owned(), namespace: "proxies".to_owned(), name: name.to_owned() };
-    let draft = &translation.drafts[&(&id).into()];
+    let draft = &translation.drafts[&translate::ObjectId::of(&id).unwrap()];
     (draft.served, draft.findings.iter().map(|finding| finding.reason).collect())
 }
 
@@ -235,7 +235,11 @@ fn a_fleet_of_the_command_line_takes_the_ports_of_its_object_unless_they_are_fix
         assert_eq!(names, expected);
         let id =
             ObjectRef { kind: "ProxyFleet".to_owned(), namespace: "scalws".to_owned(), name: "default".to_owned() };
-        let notes: Vec<_> = translation.drafts[&(&id).into()].findings.iter().map(|finding| finding.reason).collect();
+        let notes: Vec<_> = translation.drafts[&translate::ObjectId::of(&id).unwrap()]
+            .findings
+            .iter()
+            .map(|finding| finding.reason)
+            .collect();
         assert_eq!(notes, if fixed { vec!["ListenersFixed"] } else { vec![] }, "the builtin class names it");
         assert!(
             engine.cluster().fleets()[&FleetName::new("scalws", "default")].is_some(),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use translate::objects::ServiceType;
 use translate::{
-    Change, Draft, Engine, FleetName, GatewayStatus, Infrastructure, NamespacedName, ObjectId, Served, Settings,
-    translate,
+    Change, Draft, Engine, FleetName, GatewayStatus, Infrastructure, NamespacedName, ObjectId, ObjectKind, Served,
+    Settings, translate,
 };
 
 use crate::support::gateway_api::{fleet_template, manifest, template_class};
@@ -31,14 +31,14 @@ impl Fixture {
         delta
     }
 
-    fn draft(&self, kind: &str, name: &str) -> Arc<Draft> {
+    fn draft(&self, kind: ObjectKind, name: &str) -> Arc<Draft> {
         let (namespace, name) = name.split_once('/').unwrap();
         self.0.translation().drafts[&ObjectId::new(kind, NamespacedName::new(namespace, name))].clone()
     }
 
     /// Returns what is created for a Gateway, or the reason and message of its first false condition.
     fn infrastructure(&self, name: &str) -> Result<Infrastructure, String> {
-        let draft = self.draft("Gateway", name);
+        let draft = self.draft(ObjectKind::Gateway, name);
         let GatewayStatus::Gateway { infrastructure, .. } = &draft.gateway.as_ref().unwrap().status else { panic!() };
         infrastructure.as_deref().cloned().ok_or_else(|| {
             let condition = draft.conditions.iter().find(|condition| !condition.status).unwrap();
@@ -94,7 +94,7 @@ fn each_fleet_has_only_the_routes_of_its_gateway() {
             resources.contains(&format!("/{own}/route")) && !resources.contains(&format!("/{other}/route")),
             "{resources}"
         );
-        assert_eq!(fixture.draft("HTTPRoute", &format!("{own}/route")).served, Served::Full);
+        assert_eq!(fixture.draft(ObjectKind::HttpRoute, &format!("{own}/route")).served, Served::Full);
     }
 }
 
@@ -104,7 +104,7 @@ fn routes_of_several_namespaces_merge_on_a_gateway_with_its_own_fleet() {
     fixture.put([gateway("infra/web", 0, &Value::Null), route("a", 1, "infra/web", "*.example.com")]);
     fixture.put([route("b", 2, "infra/web", "shop.example.com"), route("c", 3, "infra/web", "shop.example.com")]);
     for namespace in ["a", "b", "c"] {
-        let draft = fixture.draft("HTTPRoute", &format!("{namespace}/route"));
+        let draft = fixture.draft(ObjectKind::HttpRoute, &format!("{namespace}/route"));
         assert_eq!(draft.served, Served::Full, "{:?}", draft.findings);
     }
 }
@@ -136,7 +136,7 @@ fn object_names_are_unique_dns_labels_that_no_proxy_fleet_may_use() {
             "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": {"namespace": "a", "name": "thief"},
             "spec": {"workload": {"kind": "Deployment", "name": fleet.workload_name()}},
         })]);
-        assert_eq!(fixture.draft("ProxyFleet", "a/thief").served, Served::Refused);
+        assert_eq!(fixture.draft(ObjectKind::ProxyFleet, "a/thief").served, Served::Refused);
         assert!(!fixture.0.cluster().fleets().contains_key(&FleetName::new("a", "thief")));
     }
 }
@@ -230,7 +230,7 @@ fn the_gateways_of_a_namespace_share_one_budget() {
     }
     fixture.put(pairs);
     fixture.put([gateway("b/web", 1, &Value::Null), route("b", 2, "b/web", "b.example")]);
-    let is_served = |fixture: &Fixture, route| fixture.draft("HTTPRoute", route).served == Served::Full;
+    let is_served = |fixture: &Fixture, route| fixture.draft(ObjectKind::HttpRoute, route).served == Served::Full;
     assert_eq!(["a/r10", "a/r39", "b/route"].map(|route| is_served(&fixture, route)), [true, false, true]);
     fixture.put([fleet_template(&budget(1 << 20))]);
     assert!(is_served(&fixture, "a/r39"));
@@ -272,7 +272,7 @@ fn nothing_is_created_for_a_gateway_that_is_being_deleted() {
         let mut gateway = gateway("a/web", 0, &Value::Null);
         gateway["metadata"]["deletionTimestamp"] = timestamp;
         fixture.put([gateway]);
-        let status = fixture.draft("Gateway", "a/web").gateway.clone().unwrap().status;
+        let status = fixture.draft(ObjectKind::Gateway, "a/web").gateway.clone().unwrap().status;
         assert_eq!(matches!(status, GatewayStatus::Gateway { infrastructure: Some(_), .. }), expected);
     }
 }
@@ -361,7 +361,7 @@ fn only_the_allowed_labels_and_annotations_are_passed_on() {
         let mut fixture = Fixture::new(&json!({"limits": {"labels": patterns}}));
         fixture.put([gateway("a/web", 0, &json!({"infrastructure": {"labels": asked, "annotations": asked}}))]);
         let Infrastructure { labels, annotations, .. } = fixture.infrastructure("a/web").unwrap();
-        assert_eq!(fixture.draft("Gateway", "a/web").findings.len(), 2 * keys.len() - labels.len());
+        assert_eq!(fixture.draft(ObjectKind::Gateway, "a/web").findings.len(), 2 * keys.len() - labels.len());
         assert_eq!(labels.into_keys().collect::<Vec<_>>().join(" "), expected);
         assert!(annotations.is_empty());
     }
@@ -370,7 +370,7 @@ fn only_the_allowed_labels_and_annotations_are_passed_on() {
 #[test]
 fn a_static_address_must_be_one_ip_in_an_allowed_network() {
     let mut fixture = Fixture::new(&json!({"limits": {"addresses": ["192.0.2.0/24", "invalid"]}}));
-    assert_eq!(fixture.draft("GatewayClass", "/scalws").served, Served::Partly);
+    assert_eq!(fixture.draft(ObjectKind::GatewayClass, "/scalws").served, Served::Partly);
     let mut with = |addresses: Value| {
         fixture.put([gateway("a/web", 0, &json!({"addresses": addresses}))]);
         fixture.infrastructure("a/web").map(|own| own.service.address.map(|ip| ip.to_string()))
@@ -396,7 +396,7 @@ fn the_access_control_of_the_template_applies_and_its_namespace_gives_no_secret_
     let resources = fixture.resources("a/web");
     assert!(resources.contains("fleet-blocked") && !resources.contains("pool"), "{resources}");
     fixture.put([fleet_template(&json!({"settings": {"blockedSourceRanges": ["invalid"]}}))]);
-    assert_eq!(fixture.draft("HTTPRoute", "a/route").served, Served::Refused);
+    assert_eq!(fixture.draft(ObjectKind::HttpRoute, "a/route").served, Served::Refused);
 }
 
 #[test]
@@ -405,6 +405,6 @@ fn without_a_cluster_the_gateways_of_a_template_share_the_default_fleet() {
     let reference = json!({"group": "scalws.io", "kind": "ProxyFleetTemplate", "name": "own"});
     fixture
         .put([template_class("scalws"), gateway("a/web", 0, &json!({"infrastructure": {"parametersRef": reference}}))]);
-    let draft = fixture.draft("Gateway", "a/web");
+    let draft = fixture.draft(ObjectKind::Gateway, "a/web");
     assert_eq!((draft.served, &draft.fleets[..]), (Served::Full, &[FleetName::new("scalws", "default")][..]));
 }

@@ -290,7 +290,7 @@ fn assert_fleets_are_separate(cluster: &Cluster, translation: &Translation) -> u
         };
         for id in fleet.resources.keys().filter(|id| id.kind == config::Kind::Fragment) {
             let config::TypedName::Fragment(name) = config::TypedName::of(id).unwrap() else { unreachable!() };
-            let route = &cluster.0[&ObjectId::from(&name.source).to_string()];
+            let route = &cluster.0[&ObjectId::of(&name.source).unwrap().to_string()];
             let mut parents = route["spec"]["parentRefs"].as_array().unwrap().iter().map(|to| target(route, to));
             let leads_there = |parent: String| {
                 let set = cluster.0.get(&parent).filter(|set| set["kind"] == "ListenerSet");

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use translate::annotations::{POLICY, REPLACES_SNIPPETS, snippet_digest};
-use translate::{Change, Draft, Engine, NamespacedName, ObjectId, Served, Settings};
+use translate::{Change, Draft, Engine, NamespacedName, ObjectId, ObjectKind, Served, Settings};
 
 use crate::support::gateway_api::manifest;
 use crate::support::{self, object};
@@ -27,12 +27,12 @@ fn engine(changes: impl IntoIterator<Item = Change>) -> Engine {
     engine
 }
 
-fn draft(engine: &Engine, kind: &str, name: &str) -> Draft {
+fn draft(engine: &Engine, kind: ObjectKind, name: &str) -> Draft {
     (*engine.translation().drafts[&ObjectId::new(kind, NamespacedName::new("a", name))]).clone()
 }
 
 fn accepted(engine: &Engine, name: &str) -> &'static str {
-    draft(engine, "RoutePolicy", name).conditions[0].reason
+    draft(engine, ObjectKind::RoutePolicy, name).conditions[0].reason
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
     ] {
         let engine = engine([policy("p", 0, spec.clone()), ingress("i", &json!({POLICY: "p"}))]);
         assert_eq!(accepted(&engine, "p"), "Invalid", "{spec}");
-        for draft in [draft(&engine, "RoutePolicy", "p"), draft(&engine, "Ingress", "i")] {
+        for draft in [draft(&engine, ObjectKind::RoutePolicy, "p"), draft(&engine, ObjectKind::Ingress, "i")] {
             let message = draft.findings[0].to_string();
             assert!(draft.served == Served::Refused && message.contains(expected), "{spec}: {message}");
             assert!(!format!("{draft:?}").contains("hunter2"), "{message}");
@@ -135,7 +135,7 @@ fn the_newest_policies_above_a_size_limit_are_too_large_and_keep_their_targets()
     let mut engine = engine(policies.chain([policy("oversized", 0, oversized)]).chain(others));
     let reasons = |engine: &Engine| ["oversized", "p8", "p9"].map(|name| accepted(engine, name));
     assert_eq!(reasons(&engine), ["TooLarge", "Accepted", "TooLarge"]);
-    assert!(draft(&engine, "HTTPRoute", "r").findings[0].message.contains("exceed the limit of 128 KiB"));
+    assert!(draft(&engine, ObjectKind::HttpRoute, "r").findings[0].message.contains("exceed the limit of 128 KiB"));
     engine.apply(vec![policy("p1", 1, json!({}))]);
     assert_eq!(reasons(&engine), ["TooLarge", "Accepted", "Accepted"]);
 }
@@ -165,7 +165,8 @@ fn a_snippet_is_accepted_only_while_its_digest_is_listed() {
         ("modsecurity-snippet", "modsecurity-snippet", snippet, Some("ModSecurity is not supported")),
     ] {
         let replaced = format!("configuration-snippet=0, {listed}={digest}");
-        let draft = draft(&engine([ingress("i", &json!({name: text, REPLACES_SNIPPETS: replaced}))]), "Ingress", "i");
+        let draft =
+            draft(&engine([ingress("i", &json!({name: text, REPLACES_SNIPPETS: replaced}))]), ObjectKind::Ingress, "i");
         assert_eq!(draft.served == Served::Refused, expected.is_some(), "{draft:?}");
         assert!(expected.is_none_or(|expected| draft.findings[0].message.contains(expected)), "{draft:?}");
     }

@@ -16,7 +16,7 @@ use status::{
 };
 use translate::{
     Change, ClusterState, Condition, DecodeError, Draft, ForeignClass, GatewayStatus, INGRESS_CONTROLLER, Object,
-    Served, Settings, Severity, reasons, translate,
+    ObjectKind, Served, Settings, Severity, reasons, translate,
 };
 
 use crate::cli::{ACME_NAMESPACE, LintArguments};
@@ -133,8 +133,9 @@ fn examine(
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
     objects.iter_mut().flat_map(|object| &mut object.events).for_each(downgrade_missing_secret);
     let foreign = cluster_state.iter().filter(|object| !drafts.contains_key(&object.id()));
-    let foreign =
-        foreign.filter(|it| matches!(it.kind(), "Ingress" | "Gateway" | "ListenerSet") || it.kind().ends_with("Route"));
+    let foreign = foreign.filter(|it| {
+        matches!(it.kind(), ObjectKind::Ingress | ObjectKind::Gateway | ObjectKind::ListenerSet) || it.kind().is_route()
+    });
     objects.extend(foreign.map(|object| ObjectStatus {
         reference: object.id().to_string(),
         served: Some(status::Served::NotOurs),

@@ -9,9 +9,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_ignored::Path;
 use serde_json::Value;
-use translate::objects::{FleetTemplateSpec, GatewayObjectSpec, ProxyFleetSpec, ProxySettings, supported_kinds};
+use translate::objects::{FleetTemplateSpec, GatewayObjectSpec, ProxyFleetSpec, ProxySettings};
 use translate::{
-    BUILTIN_GATEWAY_CLASSES, ClusterState, DecodeError, ForeignClass, NamespacedName, Object, ObjectId, spelling,
+    BUILTIN_GATEWAY_CLASSES, ClusterState, DecodeError, ForeignClass, NamespacedName, Object, ObjectKind, spelling,
 };
 
 /// A probable typo in a manifest.
@@ -28,7 +28,7 @@ pub(super) struct Typo {
 
 /// Checks one object of the file `path`. Invalid objects are skipped, because they are already errors.
 pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Typo> {
-    let typo = |object: &ObjectId, reason, message| Typo {
+    let typo = |object: &dyn std::fmt::Display, reason, message| Typo {
         path: path.to_owned(),
         object: object.to_string(),
         reason,
@@ -45,7 +45,7 @@ pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Typo
         }
         Err(DecodeError::UnknownKind { api_version, kind }) => {
             let text = |key: &str| sanitize(value["metadata"][key].as_str().unwrap_or("default"), 253);
-            let id = ObjectId::new(&kind, NamespacedName::new(text("namespace"), text("name")));
+            let id = format!("{}/{}", sanitize(&kind, 64), NamespacedName::new(text("namespace"), text("name")));
             Vec::from_iter(mistyped_kind(&api_version, &kind).map(|message| typo(&id, "UnknownKind", message)))
         }
         Err(DecodeError::Invalid { .. }) => Vec::new(),
@@ -54,8 +54,8 @@ pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Typo
 
 /// Suggests a supported kind, unless the API group may be another project's, such as that of Istio's Gateway.
 fn mistyped_kind(api_version: &str, kind: &str) -> Option<String> {
-    let meant = spelling::closest(kind, supported_kinds().map(|(kind, _)| kind))?;
-    let (_, version) = supported_kinds().find(|(kind, _)| *kind == meant)?;
+    let meant = spelling::closest(kind, ObjectKind::ALL.map(ObjectKind::as_str))?;
+    let version = ObjectKind::parse(meant)?.api_versions()[0];
     let [group, meant_group] = [api_version, version].map(|it| it.rsplit_once('/').map_or("", |(group, _)| group));
     // The group of a CustomResourceDefinition must contain a dot.
     let is_kubernetes = !group.contains('.') || group.ends_with(".k8s.io");
@@ -90,7 +90,7 @@ fn unknown_class(object: &Object, cluster: &ClusterState) -> Option<String> {
         }
         Object::Gateway(object) => {
             let GatewayObjectSpec::Gateway(gateway) = &object.spec else { return None };
-            let defined = cluster.gateway_objects().filter(|class| class.kind() == "GatewayClass");
+            let defined = cluster.gateway_objects().filter(|class| class.kind() == ObjectKind::GatewayClass);
             let known: Vec<_> = defined.map(|class| class.metadata().name()).chain(BUILTIN_GATEWAY_CLASSES).collect();
             let name = gateway.gateway_class_name.as_str();
             (!known.contains(&name))

@@ -8,7 +8,7 @@ use config::{
     PoolBody, PoolName, RouteAction, State, TypedName,
 };
 use router::AccessRules;
-use translate::{FleetName, GATEWAY_LISTENER, NamespacedName, Translation};
+use translate::{FleetName, GATEWAY_LISTENER, NamespacedName, ObjectKind, Translation};
 
 use crate::explain::{Resources, Router};
 use crate::migrate::plan::FLEET;
@@ -43,7 +43,7 @@ pub(super) struct Route<'a> {
 
 /// Returns the name of the object if it is an Ingress.
 pub(super) fn ingress_of(object: &ObjectRef) -> Option<NamespacedName> {
-    (object.kind == "Ingress").then(|| NamespacedName::new(&object.namespace, &object.name))
+    (object.kind == ObjectKind::Ingress).then(|| NamespacedName::new(&object.namespace, &object.name))
 }
 
 impl Configuration {
@@ -60,13 +60,13 @@ impl Configuration {
     }
 
     /// Returns whether a policy comes from an object of this kind.
-    pub(super) fn is_policy_of(&self, name: &PolicyName, kind: &str) -> bool {
+    pub(super) fn is_policy_of(&self, name: &PolicyName, kind: ObjectKind) -> bool {
         self.resources.get(Kind::Policy, name).0.iter().any(|origin| origin.kind == kind)
     }
 
     /// Returns whether a policy other than the fleet's can deny a request.
     pub(super) fn restricts(&self, policies: &[PolicyName]) -> bool {
-        let mut own = policies.iter().filter(|name| !self.is_policy_of(name, "ProxyFleet"));
+        let mut own = policies.iter().filter(|name| !self.is_policy_of(name, ObjectKind::ProxyFleet));
         own.any(|name| self.policy(name).is_none_or(|body| AccessRules::of(name, body).is_some()))
     }
 

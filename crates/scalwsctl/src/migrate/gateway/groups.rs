@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use config::Domain;
 use serde_json::json;
-use translate::{Change, ClusterState, NamespacedName, Object, ObjectId, Served, Severity, Translation, translate};
+use translate::{
+    Change, ClusterState, NamespacedName, Object, ObjectId, ObjectKind, Served, Severity, Translation, translate,
+};
 
 use super::compare::{difference, requests};
 use super::configuration::{Configuration, Host, ingress_of};
@@ -65,13 +67,13 @@ fn convert_group(input: &Input<'_>, group: &Group<'_>, specs: &mut Specs) -> Res
     }
     let mut output = Output::default();
     for (key, ingress) in group.ingresses.iter().filter_map(|key| Some((key, input.ingresses.get(key)?))) {
-        let draft = input.translation.drafts.get(&ObjectId::new("Ingress", key.clone()));
+        let draft = input.translation.drafts.get(&ObjectId::new(ObjectKind::Ingress, key.clone()));
         if draft.is_none_or(|draft| draft.served == Served::Refused) {
             return Err(format!("Ingress {key} is rejected; fix that first"));
         }
         for service in ingress.services().filter(|service| service.port.number == 0) {
             let name = NamespacedName::new(&key.namespace, &service.name);
-            if input.inventory.is_unavailable(&ObjectId::new("Service", name.clone())) {
+            if input.inventory.is_unavailable(&ObjectId::new(ObjectKind::Service, name.clone())) {
                 let port = &service.port.name;
                 return Err(format!("a route needs the number of port {port:?}, and Service {name} is unavailable"));
             }
@@ -120,7 +122,7 @@ fn replaced(state: &ClusterState, groups: &[Group<'_>]) -> Result<ClusterState> 
     for group in groups {
         let Ok(output) = &group.output else { continue };
         for key in &group.ingresses {
-            state.apply(&Change::Delete(ObjectId::new("Ingress", key.clone()).reference()));
+            state.apply(&Change::Delete(ObjectId::new(ObjectKind::Ingress, key.clone()).reference()));
         }
         for (id, (object, _)) in &output.objects {
             let mut object = object.clone();
@@ -129,7 +131,7 @@ fn replaced(state: &ClusterState, groups: &[Group<'_>]) -> Result<ClusterState> 
             if let Some(tls) = object.pointer_mut("/spec/listeners/1/tls").filter(|_| is_awaiting) {
                 let name = "placeholder.invalid";
                 *tls = json!({ "certificateRefs": [{ "name": name }] });
-                let secret = ObjectId::new("Secret", NamespacedName::new(&id.key().namespace, name));
+                let secret = ObjectId::new(ObjectKind::Secret, NamespacedName::new(&id.key().namespace, name));
                 let secret = placeholder(&secret, &[Need::Certificate(name.to_owned())].into())?;
                 state.apply(&Change::Put(Object::from_value(secret)?.into()));
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use config::{Action, Domain, HostTls, PathMatch, PoolName, Share, UpstreamProtocol};
 
 use serde_json::{Value, json};
-use translate::{NamespacedName, ObjectId};
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::compare::ACCESS;
 use super::configuration::{Host, Route};
@@ -108,7 +108,7 @@ impl HostBuilder<'_> {
         }
         let gateway = self.gateway(secure);
         if awaits_certificate {
-            self.rules.output.awaiting_certificate.insert(self.id("Gateway", &gateway));
+            self.rules.output.awaiting_certificate.insert(self.id(ObjectKind::Gateway, &gateway));
         }
         self.routes(&gateway, http, https);
         passthrough.iter().for_each(|pool| self.tls_route(&gateway, pool));
@@ -126,7 +126,7 @@ impl HostBuilder<'_> {
         forwarded.is_some_and(|forwarded| !forwarded.address_only)
     }
 
-    fn id(&self, kind: &'static str, name: &str) -> ObjectId {
+    fn id(&self, kind: ObjectKind, name: &str) -> ObjectId {
         ObjectId::new(kind, NamespacedName::new(self.host.owner, name))
     }
 
@@ -150,7 +150,8 @@ impl HostBuilder<'_> {
             "from": [{ "group": gateway_types::GROUP, "kind": "Gateway", "namespace": owner }],
             "to": [{ "group": "", "kind": "Secret", "name": name }],
         });
-        let wanted = ObjectId::new("ReferenceGrant", NamespacedName::new(namespace, format!("gateways-of-{owner}")));
+        let wanted =
+            ObjectId::new(ObjectKind::ReferenceGrant, NamespacedName::new(namespace, format!("gateways-of-{owner}")));
         self.rules.output.add(self.rules.specs, self.first, &wanted, spec);
         let message = format!(
             "a ReferenceGrant lets every Gateway of namespace {owner} use Secret {namespace}/{name}; one with its own \
@@ -167,7 +168,7 @@ impl HostBuilder<'_> {
             .host
             .ingresses
             .iter()
-            .filter_map(|key| input.translation.drafts.get(&ObjectId::new("Ingress", key.clone())));
+            .filter_map(|key| input.translation.drafts.get(&ObjectId::new(ObjectKind::Ingress, key.clone())));
         let uses_acme =
             drafts.flat_map(|draft| &draft.certificate_requests).any(|request| request.host.host == *domain);
         let entries = self
@@ -216,7 +217,7 @@ impl HostBuilder<'_> {
         if let Some(secret) = &self.rules.client_certificate {
             spec["tls"] = json!({ "backend": { "clientCertificateRef": { "name": secret.name } } });
         }
-        let wanted = self.id("Gateway", &self.label());
+        let wanted = self.id(ObjectKind::Gateway, &self.label());
         self.rules.output.add(self.rules.specs, self.first, &wanted, spec)
     }
 
@@ -225,9 +226,9 @@ impl HostBuilder<'_> {
         // An HTTPRoute and a GRPCRoute cannot share a hostname.
         let is_grpc = paths.iter().all(|path| self.uses_http2(path.route));
         let as_grpc = rules.iter().map(|rules| rules.iter().map(rule::to_grpc).collect::<Option<Vec<_>>>());
-        let mut kind = "HTTPRoute";
+        let mut kind = ObjectKind::HttpRoute;
         if let Some(converted) = as_grpc.collect::<Option<Vec<_>>>().filter(|_| is_grpc) {
-            (kind, rules) = ("GRPCRoute", converted);
+            (kind, rules) = (ObjectKind::GrpcRoute, converted);
         }
         let mut routes: BTreeMap<_, Vec<Vec<Value>>> = BTreeMap::new();
         for (path, rules) in paths.iter().zip(rules) {
@@ -261,14 +262,14 @@ impl HostBuilder<'_> {
 
     fn tls_route(&mut self, gateway: &str, pool: &PoolName) {
         let rule = json!({ "backendRefs": [{ "name": pool.service, "port": pool.port }] });
-        self.route(self.first, "TLSRoute", "", gateway, &["tls"], vec![vec![rule]]);
+        self.route(self.first, ObjectKind::TlsRoute, "", gateway, &["tls"], vec![vec![rule]]);
     }
 
     /// Adds one route for each list of rules.
     fn route(
         &mut self,
         ingress: &NamespacedName,
-        kind: &'static str,
+        kind: ObjectKind,
         suffix: &str,
         gateway: &str,
         listeners: &[&str],

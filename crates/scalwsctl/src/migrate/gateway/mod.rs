@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use translate::objects::ProxySettings;
-use translate::{NamespacedName, Object, ObjectId, translate};
+use translate::{NamespacedName, Object, ObjectId, ObjectKind, translate};
 
 use super::dry_run;
 use super::inventory::Inventory;
@@ -63,7 +63,10 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acm
         hosts: &configuration.hosts(),
         tcp_services: tcp_services.collect(),
     };
-    let existing = inventory.all("RoutePolicy").chain(inventory.all("ReferenceGrant")).map(|(_, object)| object);
+    let existing = inventory
+        .all(ObjectKind::RoutePolicy)
+        .chain(inventory.all(ObjectKind::ReferenceGrant))
+        .map(|(_, object)| object);
     let specs = existing.chain(&plan.objects).filter_map(|object| {
         let id = Object::from_value(object.clone()).ok()?.id();
         Some((id, object["spec"].clone()))

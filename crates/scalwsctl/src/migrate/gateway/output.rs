@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use config::Domain;
 use serde_json::{Value, json};
-use translate::{NamespacedName, ObjectId};
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use crate::migrate::report::{Compatibility, Remark};
 
@@ -58,12 +58,12 @@ impl Output {
 
 pub(super) fn manifest(id: &ObjectId, spec: Value) -> Value {
     let version = match id.kind() {
-        "RoutePolicy" => "scalws.io/v1alpha1",
-        "ReferenceGrant" => "gateway.networking.k8s.io/v1beta1",
+        ObjectKind::RoutePolicy => "scalws.io/v1alpha1",
+        ObjectKind::ReferenceGrant => "gateway.networking.k8s.io/v1beta1",
         _ => "gateway.networking.k8s.io/v1",
     };
     let metadata = json!({ "namespace": id.key().namespace, "name": id.key().name });
-    json!({ "apiVersion": version, "kind": id.kind(), "metadata": metadata, "spec": spec })
+    json!({ "apiVersion": version, "kind": id.kind().as_str(), "metadata": metadata, "spec": spec })
 }
 
 /// Removes the fields that are null or empty.

@@ -8,7 +8,7 @@ use config::{
 };
 use serde_json::{Value, json};
 use translate::annotations::POLICY;
-use translate::{NamespacedName, ObjectId};
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::compare::ROUTING;
 use super::input::Input;
@@ -89,13 +89,13 @@ impl RuleBuilder<'_> {
     fn policies(&mut self, ingress: &NamespacedName, route: &RouteAction) -> Result<Vec<Value>, String> {
         let configuration = self.input.configuration;
         let of_kind = |kind| route.policies.iter().filter(move |name| configuration.is_policy_of(name, kind));
-        let id = |name: &str| ObjectId::new("RoutePolicy", NamespacedName::new(&ingress.namespace, name));
+        let id = |name: &str| ObjectId::new(ObjectKind::RoutePolicy, NamespacedName::new(&ingress.namespace, name));
         // A policy that has only `authRequestHeaders` is not among those of the route, so this reads the annotation.
         let named = self.input.ingresses.get(ingress).and_then(|one| one.object.metadata.annotations.get(POLICY));
         let names = named.unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty());
         let attached = Vec::from_iter(names.filter_map(|name| self.specs.get(&id(name))));
         let none = PolicyBody::default();
-        let body = of_kind("Ingress").find_map(|name| configuration.policy(name)).unwrap_or(&none);
+        let body = of_kind(ObjectKind::Ingress).find_map(|name| configuration.policy(name)).unwrap_or(&none);
         let mut spec = policy::access(self.input, ingress, body, &attached)?;
         if let Action::Forward(forward) = &route.action {
             let limit = forward.options.body_bytes.unwrap_or(BODY_BYTES_DEFAULT);
@@ -106,7 +106,7 @@ impl RuleBuilder<'_> {
                            credentials, * in a list of methods or headers allows all";
             self.output.differs(ingress, "enable-cors", message);
         }
-        let mut filters = Vec::from_iter(of_kind("RoutePolicy").map(|name| extension_ref(&name.name)));
+        let mut filters = Vec::from_iter(of_kind(ObjectKind::RoutePolicy).map(|name| extension_ref(&name.name)));
         let spec = without_empty(spec);
         if spec != json!({}) {
             filters.push(self.add_policy(ingress, &format!("{}-annotations", ingress.name), spec));
@@ -116,7 +116,7 @@ impl RuleBuilder<'_> {
 
     /// Adds a RoutePolicy and returns the filter that attaches it.
     fn add_policy(&mut self, ingress: &NamespacedName, name: &str, spec: Value) -> Value {
-        let wanted = ObjectId::new("RoutePolicy", NamespacedName::new(&ingress.namespace, name));
+        let wanted = ObjectId::new(ObjectKind::RoutePolicy, NamespacedName::new(&ingress.namespace, name));
         extension_ref(&self.output.add(self.specs, ingress, &wanted, spec))
     }
 
@@ -133,7 +133,7 @@ impl RuleBuilder<'_> {
         if self.input.tcp_services.contains(&service) {
             return Err(format!("a BackendTLSPolicy for Service {service} would also apply to its TCPRoute"));
         }
-        let declared = self.input.inventory.get(&ObjectId::new("Service", service.clone()));
+        let declared = self.input.inventory.get(&ObjectId::new(ObjectKind::Service, service.clone()));
         let ports = declared.map_or(&[][..], |service| list(&service["spec"]["ports"]));
         let port_name = ports.iter().find(|port| port["port"] == pool.port).map(|port| &port["name"]);
         let target = json!({ "group": "", "kind": "Service", "name": pool.service, "sectionName": port_name });
@@ -146,7 +146,7 @@ impl RuleBuilder<'_> {
             None => validation["wellKnownCACertificates"] = json!("System"),
         }
         let spec = json!({ "targetRefs": [target], "validation": validation });
-        self.output.add(self.specs, ingress, &ObjectId::new("BackendTLSPolicy", service), spec);
+        self.output.add(self.specs, ingress, &ObjectId::new(ObjectKind::BackendTlsPolicy, service), spec);
         self.client_certificate = self.client_certificate.take().or(tls.client_certificate.clone());
         Ok(reference)
     }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use translate::objects::ProxySettings;
-use translate::{NamespacedName, ObjectId};
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::output::{GATEWAY_CLASS, manifest};
 use crate::client::cluster::{list, text};
@@ -12,8 +12,10 @@ use crate::migrate::plan::Plan;
 use crate::migrate::report::{Compatibility, Remark};
 
 /// The flag that names each ConfigMap, the protocol and the kind of route.
-const PROTOCOLS: [(&str, &str, &str); 2] =
-    [("--tcp-services-configmap", "TCP", "TCPRoute"), ("--udp-services-configmap", "UDP", "UDPRoute")];
+const PROTOCOLS: [(&str, &str, ObjectKind); 2] = [
+    ("--tcp-services-configmap", "TCP", ObjectKind::TcpRoute),
+    ("--udp-services-configmap", "UDP", ObjectKind::UdpRoute),
+];
 
 /// The TCP ports that a proxy pod of the chart already uses.
 const RESERVED: [u16; 4] = [80, 443, 9446, 9447];
@@ -36,7 +38,7 @@ pub(in crate::migrate) fn streams(inventory: &Inventory, nginx: &Nginx, plan: &m
     let mut ports = Vec::new();
     for (flag, protocol, kind) in PROTOCOLS {
         let Some(name) = nginx.flags.get(flag).and_then(|name| named(name, "")) else { continue };
-        if inventory.is_unavailable(&ObjectId::new("ConfigMap", name.clone())) {
+        if inventory.is_unavailable(&ObjectId::new(ObjectKind::ConfigMap, name.clone())) {
             let message = format!("ConfigMap {name} is unavailable, so its ports are not converted");
             plan.settings.push(Remark::new(Compatibility::NotChecked, flag, message));
         }
@@ -103,7 +105,7 @@ fn parse(
             service.namespace
         ));
     }
-    let object = inventory.get(&ObjectId::new("Service", service.clone())).unwrap_or(&Value::Null);
+    let object = inventory.get(&ObjectId::new(ObjectKind::Service, service.clone())).unwrap_or(&Value::Null);
     if object["spec"]["type"] == "ExternalName" {
         return Err(format!("Service {service} has type ExternalName, which routes cannot use"));
     }
@@ -123,7 +125,7 @@ fn parse(
     Ok(Stream { port, service, service_port, caveats: caveats.into_iter().flatten().collect() })
 }
 
-fn objects(stream: &Stream, protocol: &str, kind: &'static str) -> [Value; 2] {
+fn objects(stream: &Stream, protocol: &str, kind: ObjectKind) -> [Value; 2] {
     let listener = protocol.to_ascii_lowercase();
     let key = NamespacedName::new(&stream.service.namespace, format!("{listener}-{}", stream.port));
     let gateway = json!({
@@ -134,5 +136,5 @@ fn objects(stream: &Stream, protocol: &str, kind: &'static str) -> [Value; 2] {
         "parentRefs": [{ "name": key.name, "sectionName": listener }],
         "rules": [{ "backendRefs": [{ "name": stream.service.name, "port": stream.service_port }] }],
     });
-    [manifest(&ObjectId::new("Gateway", key.clone()), gateway), manifest(&ObjectId::new(kind, key), route)]
+    [manifest(&ObjectId::new(ObjectKind::Gateway, key.clone()), gateway), manifest(&ObjectId::new(kind, key), route)]
 }

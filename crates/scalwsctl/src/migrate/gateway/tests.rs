@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use translate::annotations::{Treatment, entries, entry};
-use translate::{Change, FleetName, NamespacedName, Object, translate};
+use translate::{Change, FleetName, NamespacedName, Object, ObjectKind, translate};
 
 use crate::cli::MigrateArguments;
 use crate::explain::{Explanation, Outcome, Request, Resources, explain};
@@ -92,7 +92,7 @@ fn convert(objects: &[Value]) -> Converted {
         let settings = serde_json::from_value(plan.values["fleet"]["settings"].clone()).unwrap();
         let ingresses = nginx.ingresses(&inventory).selected;
         let (mut state, _) = dry_run::cluster_state(&inventory, plan, &ingresses, &settings, false).unwrap();
-        for (_, service) in inventory.all("Service") {
+        for (_, service) in inventory.all(ObjectKind::Service) {
             state.apply(&Change::Put(Object::from_value(service.clone()).unwrap().into()));
         }
         Resources::of_fleet(&translate(&state).fleets[&FleetName::new(FLEET.0, FLEET.1)]).unwrap()

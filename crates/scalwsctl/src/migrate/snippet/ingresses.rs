@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use translate::annotations::{POLICY, REPLACES_SNIPPETS, snippet_digest};
-use translate::{NamespacedName, ObjectId};
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::conversion::{Context, Conversion, Rule, Scope};
 use super::parse::{Converted, Unsupported};
@@ -240,7 +240,7 @@ impl<'a> Converter<'a> {
     /// Adds the policy and the changed Ingress to `plan`. The Ingress keeps its snippets for ingress-nginx.
     fn attach(&self, ingress: &'a NginxIngress, merged: Merged, inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
         let key = ingress.key();
-        let Some(original) = inventory.get(&ObjectId::new("Ingress", key.clone())) else { return };
+        let Some(original) = inventory.get(&ObjectId::new(ObjectKind::Ingress, key.clone())) else { return };
         let listed = |name: &str| {
             let text = original["metadata"]["annotations"][name].as_str().unwrap_or_default();
             Vec::from_iter(text.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned))
@@ -287,7 +287,7 @@ fn policy_name(ingress: &NamespacedName, attached: &[String], inventory: &Invent
     let stem: String = ingress.name.chars().take(230).collect();
     let stem = format!("{}-snippets", stem.trim_end_matches('.'));
     let is_free = |name: &String| {
-        let id = ObjectId::new("RoutePolicy", NamespacedName::new(&*ingress.namespace, name.as_str()));
+        let id = ObjectId::new(ObjectKind::RoutePolicy, NamespacedName::new(&*ingress.namespace, name.as_str()));
         attached.contains(name) || inventory.get(&id).is_none()
     };
     [stem.clone()]

@@ -15,7 +15,7 @@ use config::Transport;
 use manifests::Directory;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use translate::Object;
+use translate::{Object, ObjectKind};
 
 use super::log::Log;
 use endpoints::Endpoints;
@@ -83,7 +83,7 @@ struct Watch {
 
 impl Watch {
     fn new(directory: Directory) -> Watch {
-        Watch { directory: directory.only("EndpointSlice"), next_rescan: Instant::now() }
+        Watch { directory: directory.only(ObjectKind::EndpointSlice), next_rescan: Instant::now() }
     }
 
     /// Blocks until the next file event or rescan. Returns the endpoints to serve, or `None` to keep the current ones.

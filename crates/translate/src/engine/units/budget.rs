@@ -3,7 +3,7 @@
 use crate::collections::SmallMap;
 use crate::engine::Engine;
 use crate::fleet_name::BudgetScope;
-use crate::objects::Object;
+use crate::objects::{Object, ObjectKind};
 use crate::stages::Unit;
 use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, Usage};
@@ -40,8 +40,8 @@ impl Engine {
             }
             let id = &age.id;
             match id.kind() {
-                "Ingress" => self.set_parsed(id.key(), self.stages.admitted_ingress(id.key())),
-                "Gateway" | "ListenerSet" => {
+                ObjectKind::Ingress => self.set_parsed(id.key(), self.stages.admitted_ingress(id.key())),
+                ObjectKind::Gateway | ObjectKind::ListenerSet => {
                     self.queue.extend([Unit::Listeners(id.clone()), Unit::parent_status(id.clone())]);
                 }
                 _ => self.set_route(id, self.stages.admitted_route(id)),

@@ -5,7 +5,7 @@ use crate::engine::Engine;
 use crate::fleet::{self, FleetOutput, FleetState, Unmatched};
 use crate::gateway::placement;
 use crate::model::HostKey;
-use crate::objects::ObjectId;
+use crate::objects::{ObjectId, ObjectKind};
 use crate::stages::{Key, Unit, View};
 
 impl Engine {
@@ -16,7 +16,7 @@ impl Engine {
             for (gateway, placement) in one.iter().filter(|(gateway, placement)| other.get(gateway) != Some(placement))
             {
                 self.queue.extend(placement.fleet.clone().map(Unit::Fleet));
-                self.queue.insert(Unit::Parent(ObjectId::new("Gateway", gateway.clone())));
+                self.queue.insert(Unit::Parent(ObjectId::new(ObjectKind::Gateway, gateway.clone())));
             }
         }
     }
@@ -49,7 +49,7 @@ impl Engine {
 
     pub(super) fn fleet_output(&mut self, unit: &Unit, name: &FleetName) {
         let (new, draft) = View::new(&self.cluster, &self.stages, unit).fleet_output(name);
-        self.ledger.draft(&ObjectId::new("ProxyFleet", name.key().clone()), draft);
+        self.ledger.draft(&ObjectId::new(ObjectKind::ProxyFleet, name.key().clone()), draft);
         let old = match &new {
             Some(new) => self.stages.fleet_outputs.insert(name.clone(), new.clone()),
             None => self.stages.fleet_outputs.remove(name),

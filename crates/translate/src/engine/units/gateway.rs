@@ -11,7 +11,7 @@ use crate::gateway::parent::Parent;
 use crate::gateway::route::Route;
 use crate::gateway::route::output::RouteOutput;
 use crate::model::Served;
-use crate::objects::ObjectId;
+use crate::objects::{ObjectId, ObjectKind};
 use crate::stages::{Key, Unit, View};
 use crate::tenancy::port_claims::PortEntry;
 
@@ -37,13 +37,16 @@ impl Engine {
     pub(super) fn gateway_object_changed(&mut self, id: &ObjectId) {
         let exists = self.cluster.object(id).is_some();
         self.queue_policies_for(id);
-        self.queue.extend(matches!(id.kind(), "GatewayClass" | "Gateway").then_some(Unit::Placements));
+        self.queue
+            .extend(matches!(id.kind(), ObjectKind::GatewayClass | ObjectKind::Gateway).then_some(Unit::Placements));
         match id.kind() {
-            "GatewayClass" => {
+            ObjectKind::GatewayClass => {
                 self.queue.insert(Unit::ClassStatus(id.clone()));
                 self.invalidate(&Key::GatewayClass(id.key().name.clone()));
             }
-            "BackendTLSPolicy" => self.schedule([Unit::TlsPolicy(id.clone()), Unit::PolicyStatus(id.clone())], exists),
+            ObjectKind::BackendTlsPolicy => {
+                self.schedule([Unit::TlsPolicy(id.clone()), Unit::PolicyStatus(id.clone())], exists)
+            }
             _ => self.queue.extend(Unit::first_of(id)),
         }
     }
@@ -73,7 +76,8 @@ impl Engine {
         for (fleet, ports) in before {
             if ports != self.stages.gateway.requested_ports(fleet) {
                 self.invalidate(&Key::Ports(fleet.clone()));
-                self.queue.extend(fleet.gateway().map(|key| Unit::parent_status(ObjectId::new("Gateway", key))));
+                self.queue
+                    .extend(fleet.gateway().map(|key| Unit::parent_status(ObjectId::new(ObjectKind::Gateway, key))));
             }
         }
         if let Some(old) = old.filter(|old| new.as_ref().is_none_or(|new| new.gateway != old.gateway)) {
@@ -166,7 +170,8 @@ impl Engine {
         output.backends.keys().for_each(|backend| self.refcounts.backend(backend, add));
         self.stages.gateway.count_route(output, add);
         self.queue.extend(output.attached.keys().map(|(parent, _)| Unit::parent_status(parent.clone())));
-        let policies = output.ancestors.iter().map(|(policy, _)| ObjectId::new("BackendTLSPolicy", policy.clone()));
+        let policies =
+            output.ancestors.iter().map(|(policy, _)| ObjectId::new(ObjectKind::BackendTlsPolicy, policy.clone()));
         self.queue.extend(policies.map(Unit::PolicyStatus));
     }
 

@@ -11,7 +11,7 @@ use crate::ingress::parse::Parsed;
 use crate::ingress::tls::TlsChoices;
 use crate::ingress::{admission, canary};
 use crate::model::HostKey;
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::stages::{IngressStages, Key, Unit, View};
 
 impl Engine {
@@ -109,7 +109,7 @@ impl Engine {
                 .for_each(|domain| self.emit_host(&HostKey { fleet: fleet.clone(), domain: domain.clone() }));
         }
         let draft = new.as_ref().map(|new| Arc::clone(&new.draft));
-        self.ledger.draft(&ObjectId::new("Ingress", key.clone()), draft);
+        self.ledger.draft(&ObjectId::new(ObjectKind::Ingress, key.clone()), draft);
         self.prune(key);
     }
 

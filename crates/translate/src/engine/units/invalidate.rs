@@ -16,11 +16,8 @@ use crate::tenancy::port_claims::{ClaimKind, PortClaims};
 impl Engine {
     /// Applies a change to the cluster state and queues the affected units.
     pub(crate) fn apply_change(&mut self, change: &Change) {
-        let (id, new): (ObjectId, _) = match change {
-            Change::Settings(_) => return,
-            Change::Put(object) => (object.id(), Some(object)),
-            Change::Delete(reference) => (reference.into(), None),
-        };
+        let Some(id) = change.object_id() else { return };
+        let new = if let Change::Put(object) = change { Some(object) } else { None };
         let old = self.cluster.object(&id).cloned();
         if old.as_ref() == new {
             return;

@@ -32,7 +32,7 @@ impl Engine {
             Unit::Listeners(id) => self.listeners(unit, id),
             Unit::TlsPolicy(id) => self.tls_policy(unit, id),
             Unit::RouteOutput(id) => self.route_output(unit, id),
-            Unit::ParentStatus(_, id) => self.parent_status(unit, id),
+            Unit::ParentStatus { id, .. } => self.parent_status(unit, id),
             Unit::PolicyStatus(id) => self.policy_status(unit, id),
             Unit::ClassStatus(id) => self.class_status(unit, id),
             Unit::Parse(key) => self.parse(unit, key),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::Engine;
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::route_policy::NamespacePolicies;
 use crate::stages::{Key, Unit, View};
 
@@ -17,7 +17,7 @@ impl Engine {
     pub(super) fn queue_policies_for(&mut self, id: &ObjectId) {
         let namespace = &id.key().namespace;
         let is_target = || self.stages.route_policies.get(namespace).is_some_and(|all| all.by_target.contains_key(id));
-        if id.kind() == "RoutePolicy" || is_target() {
+        if id.kind() == ObjectKind::RoutePolicy || is_target() {
             self.queue.insert(Unit::PolicyReads(namespace.clone()));
         }
     }

@@ -4,7 +4,7 @@ use super::Parent;
 use crate::gateway::ca_bundle::CaSource;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
-use crate::objects::{ObjectId, SecretFile};
+use crate::objects::{ObjectId, ObjectKind, SecretFile};
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
 
@@ -21,10 +21,10 @@ impl Parent {
     /// Returns what the parent asks of the budget.
     pub(crate) fn usage(&self) -> Usage {
         let namespace = &self.id().key().namespace;
-        let secrets = self.secrets().map(|name| ObjectId::new("Secret", name));
+        let secrets = self.secrets().map(|name| ObjectId::new(ObjectKind::Secret, name));
         let authorities = self.ca_sources().map(|source| match source {
-            CaSource::ConfigMap(name) => ObjectId::new("ConfigMap", name),
-            CaSource::Secret(name) => ObjectId::new("Secret", name),
+            CaSource::ConfigMap(name) => ObjectId::new(ObjectKind::ConfigMap, name),
+            CaSource::Secret(name) => ObjectId::new(ObjectKind::Secret, name),
         });
         let references = secrets.chain(authorities).chain([cost::attached_policies(namespace)]);
         let validations = self.listeners.iter().filter_map(|listener| listener.validation.as_ref());

@@ -8,7 +8,7 @@ use gateway_types::{FrontendTls, FrontendValidation, GROUP, ObjectReference, Rou
 use crate::gateway::fleet::{FleetPorts, Port, PortRequest};
 use crate::gateway::problem::Problem;
 use crate::gateway::selector::Namespaces;
-use crate::objects::{FleetProtocol, GatewayObject, NamespacedName};
+use crate::objects::{FleetProtocol, GatewayObject, NamespacedName, ObjectKind};
 use crate::tenancy::port_claims::ListenerMode;
 
 /// The key in `tls.options` with which a listener opts in to an ACME certificate.
@@ -38,7 +38,7 @@ pub(crate) struct Listener {
     /// `None` if the hostname is invalid.
     pub(crate) domain: Option<Domain>,
     pub(crate) namespaces: Namespaces,
-    pub(crate) kinds: Vec<&'static str>,
+    pub(crate) kinds: Vec<ObjectKind>,
     pub(super) invalid_kind: Option<Problem>,
     /// Why the listener is not accepted.
     pub(super) problem: Option<Problem>,
@@ -168,14 +168,15 @@ pub(super) fn protocol_conflict(field: &str, port: u16, served: FleetProtocol) -
     Problem::new("ProtocolConflict", format!("{field}.protocol"), message)
 }
 
-fn kinds(field: &str, wanted: &[RouteKind], supported: &[&'static str]) -> (Vec<&'static str>, Option<Problem>) {
-    let is = |wanted: &RouteKind, kind: &str| {
-        wanted.kind == kind && wanted.group.as_deref().is_none_or(|group| group == GROUP)
+fn kinds(field: &str, wanted: &[RouteKind], supported: &[ObjectKind]) -> (Vec<ObjectKind>, Option<Problem>) {
+    let is = |wanted: &RouteKind, kind: &ObjectKind| {
+        wanted.kind == *kind && wanted.group.as_deref().is_none_or(|group| group == GROUP)
     };
     let kinds = supported.iter().copied().filter(|kind| wanted.is_empty() || wanted.iter().any(|one| is(one, kind)));
     let invalid = wanted.iter().enumerate().find(|(_, one)| !supported.iter().any(|kind| is(one, kind)));
     let problem = invalid.map(|(at, one)| {
-        let fix = if supported.is_empty() { String::new() } else { format!("; use {}", supported.join(" or ")) };
+        let names = Vec::from_iter(supported.iter().map(|kind| kind.as_str()));
+        let fix = if names.is_empty() { String::new() } else { format!("; use {}", names.join(" or ")) };
         let message = format!("{:?} is not supported on this listener{fix}", one.kind);
         Problem::new("InvalidRouteKinds", format!("{field}.allowedRoutes.kinds[{at}]"), message)
     });

@@ -20,7 +20,7 @@ use super::problem::Problem;
 use super::selector::Namespaces;
 use crate::cluster::FleetName;
 use crate::model::{Finding, Infrastructure, reasons};
-use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, StringMap};
+use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, ObjectKind, StringMap};
 use crate::tenancy::port_claims::{Claim, ClaimKind, ListenerId};
 
 const OWN_FLEET: &str =
@@ -71,7 +71,7 @@ impl Parent {
     }
 
     pub(crate) fn gateway_id(&self) -> ObjectId {
-        ObjectId::new("Gateway", self.gateway.clone())
+        ObjectId::new(ObjectKind::Gateway, self.gateway.clone())
     }
 
     pub(crate) fn listener_id(&self, index: usize) -> ListenerId {
@@ -87,9 +87,10 @@ impl Parent {
 /// Returns the Gateway that a ListenerSet refers to.
 pub(crate) fn gateway_of(namespace: &str, spec: &ListenerSetSpec) -> Option<ObjectId> {
     let ObjectReference { group, kind, name, namespace: other } = &spec.parent_ref;
-    let is_gateway =
-        group.as_deref().is_none_or(|group| group == GROUP) && kind.as_deref().is_none_or(|kind| kind == "Gateway");
-    is_gateway.then(|| ObjectId::new("Gateway", NamespacedName::new(other.as_deref().unwrap_or(namespace), name)))
+    let is_gateway = group.as_deref().is_none_or(|group| group == GROUP)
+        && kind.as_deref().is_none_or(|kind| kind == ObjectKind::Gateway);
+    is_gateway
+        .then(|| ObjectId::new(ObjectKind::Gateway, NamespacedName::new(other.as_deref().unwrap_or(namespace), name)))
 }
 
 /// Parses a Gateway or ListenerSet. Returns `None` if it does not belong to this controller.

@@ -11,7 +11,7 @@ use crate::gateway::fleet::PortRequest;
 use crate::gateway::grant::{self, GrantView};
 use crate::gateway::problem::Problem;
 use crate::model::{CertificateRequest, Finding, HostKey, SecretFile, reasons};
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::references::certificate::{self, CertificateState};
 use crate::tenancy::port_claims::{ClaimedBy, ListenerClaim, ListenerMode, PortEntry};
 
@@ -68,7 +68,7 @@ impl Parent {
     }
 
     fn own_client_certificate(&self) -> Option<&ObjectReference> {
-        self.client_certificate.as_ref().filter(|_| self.id().kind() == "Gateway")
+        self.client_certificate.as_ref().filter(|_| self.id().kind() == ObjectKind::Gateway)
     }
 }
 
@@ -180,7 +180,7 @@ fn read_certificate(
 ) -> Result<CertificateName, Problem> {
     let secret = grant::secret(from, reference)
         .ok_or_else(|| Problem::new(reason, field, "must refer to a Secret of the core group"))?;
-    grant::check(view, from, "Secret", &secret, field)?;
+    grant::check(view, from, ObjectKind::Secret, &secret, field)?;
     let why = match view.certificate(&secret) {
         CertificateState::Usable(_) => {
             return Ok(CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() });

@@ -14,7 +14,7 @@ use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::model::{
     Condition, Draft, Finding, GatewayPort, GatewayStatus, HostKey, Infrastructure, ListenerDraft, reasons,
 };
-use crate::objects::{FleetProtocol, ObjectId};
+use crate::objects::{FleetProtocol, ObjectId, ObjectKind};
 use crate::tenancy::port_claims::{ClaimedBy, ListenerMode, PortEntry};
 use crate::tenancy::port_owner::{Decision, PortOwner};
 
@@ -61,7 +61,7 @@ pub(crate) fn draft(
         let serving = own.entry.as_ref().filter(|_| cause.is_none() && parent.refusal.is_none());
         listeners.push(ListenerDraft {
             name: listener.name.clone(),
-            supported_kinds: listener.kinds.clone(),
+            supported_kinds: listener.kinds.iter().map(|kind| kind.as_str()).collect(),
             attached_routes: view.attached_routes(parent.id(), index),
             conditions,
             resources: serving.map(resources).unwrap_or_default(),
@@ -73,7 +73,7 @@ pub(crate) fn draft(
     let attached_listener_sets = view.attached_listener_sets(parent.id());
     let is_refused = parent.refusal.is_some() || invalid.len() == listeners.len();
     let mut conditions = parent_conditions(parent, &invalid);
-    let status = if parent.id().kind() == "Gateway" {
+    let status = if parent.id().kind() == ObjectKind::Gateway {
         let client_certificate = resolved.client_certificate.as_ref().and_then(|found| found.as_ref().err());
         findings.extend(client_certificate.map(|problem| problem.finding(reasons::REFERENCE_INVALID)));
         conditions.extend(gateway_conditions(parent, resolved, client_certificate));
@@ -216,7 +216,7 @@ fn resources(entry: &PortEntry) -> Vec<ResourceId> {
 
 /// `invalid` has one entry per listener that is not served for a reason of its own.
 fn parent_conditions(parent: &Parent, invalid: &[Problem]) -> Vec<Condition> {
-    let is_gateway = parent.id().kind() == "Gateway";
+    let is_gateway = parent.id().kind() == ObjectKind::Gateway;
     let empty = Problem::new("", "spec.listeners", "at least one listener is required");
     let not_valid = invalid.first().or(Some(&empty).filter(|_| parent.listeners.is_empty()));
     let not_valid = not_valid.map(|first| Problem { reason: "ListenersNotValid", ..first.clone() });

@@ -13,7 +13,7 @@ use crate::cluster::ClusterState;
 use crate::fleet_name::BudgetScope;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
-use crate::objects::{GatewayObject, GatewayObjectSpec, Object, ObjectId};
+use crate::objects::{GatewayObject, GatewayObjectSpec, Object, ObjectId, ObjectKind};
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
 
@@ -54,8 +54,8 @@ impl Route {
         let bytes = cost::OBJECT + claims.len() as u64 * cost::HOST + (fragments * fragment).min(most);
 
         let namespace = &self.id.key().namespace;
-        let services = self.services().into_iter().map(|name| ObjectId::new("Service", name));
-        let policies = self.policy_references().into_iter().map(|name| ObjectId::new("RoutePolicy", name));
+        let services = self.services().into_iter().map(|name| ObjectId::new(ObjectKind::Service, name));
+        let policies = self.policy_references().into_iter().map(|name| ObjectId::new(ObjectKind::RoutePolicy, name));
         let of_namespace = [cost::attached_policies(namespace), cost::policy_data(namespace)];
         Usage::new(namespace, bytes, services.chain(policies).chain(of_namespace))
     }

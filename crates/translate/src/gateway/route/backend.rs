@@ -9,7 +9,7 @@ use crate::gateway::backend_tls::{self, TlsPolicyView};
 use crate::gateway::grant;
 use crate::gateway::problem::Problem;
 use crate::model::{BackendRef, Finding, SharedResources};
-use crate::objects::{NamespacedName, ObjectId, ServicePort};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind, ServicePort};
 use crate::references::backend::ServiceInfo;
 use crate::references::pool::{self, PoolOptions};
 
@@ -92,7 +92,7 @@ impl<'a> Backends<'a> {
         let view = self.view;
         let name = service(self.route, reference)
             .ok_or_else(|| Problem::new("InvalidKind", field, "only a Service of the core group is supported"))?;
-        grant::check(view, self.route, "Service", &name, field)?;
+        grant::check(view, self.route, ObjectKind::Service, &name, field)?;
         let missing = || Problem::new("BackendNotFound", field, format!("Service {name} does not exist"));
         let info = view.backend(&name).ok_or_else(missing)?;
         let name = info.name.clone();

@@ -11,7 +11,7 @@ use gateway_types::{
 use super::backend::{Backends, Traffic};
 use crate::gateway::problem::Problem;
 use crate::model::{SharedResources, shorten};
-use crate::objects::{FLEET_GROUP, NamespacedName, ObjectId};
+use crate::objects::{FLEET_GROUP, NamespacedName, ObjectId, ObjectKind};
 use crate::references::policy::Policy;
 
 /// The effect of a list of filters.
@@ -83,7 +83,7 @@ pub(super) fn read(
 
 /// Returns the RoutePolicy that a filter of `route` refers to, or `None` for another kind.
 pub(super) fn route_policy(route: &ObjectId, reference: &LocalReference) -> Option<NamespacedName> {
-    let is_policy = reference.group == FLEET_GROUP && reference.kind == "RoutePolicy";
+    let is_policy = reference.group == FLEET_GROUP && reference.kind == ObjectKind::RoutePolicy;
     is_policy.then(|| NamespacedName::new(&route.key().namespace, &reference.name))
 }
 
@@ -149,7 +149,7 @@ impl Filters {
         }
         if let Some(spec) = &spec.request_mirror {
             let fraction = fraction(spec).map_err(invalid)?;
-            let (field, is_grpc) = (format!("{field}.requestMirror.backendRef"), route.kind == "GRPCRoute");
+            let (field, is_grpc) = (format!("{field}.requestMirror.backendRef"), route.kind == ObjectKind::GrpcRoute);
             let pool = backends.pool(
                 shared,
                 &spec.backend_ref,

@@ -28,7 +28,7 @@ use super::parent::{Parent, ParentView};
 use super::problem::Problem;
 use crate::cluster::FleetName;
 use crate::model::HostKey;
-use crate::objects::{GatewayObject, NamespacedName, Object, ObjectId, Tenancy};
+use crate::objects::{GatewayObject, NamespacedName, Object, ObjectId, ObjectKind, Tenancy};
 use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, ListenerMode, PortEntry, RouteGroup};
 use crate::tenancy::required_policies;
 
@@ -141,7 +141,8 @@ impl Route {
 
     /// Returns the route and its parents, any of which a RoutePolicy may target.
     pub(crate) fn policy_targets(&self) -> BTreeSet<ObjectId> {
-        let gateways = self.attachments.iter().map(|attachment| ObjectId::new("Gateway", attachment.gateway.clone()));
+        let gateways =
+            self.attachments.iter().map(|attachment| ObjectId::new(ObjectKind::Gateway, attachment.gateway.clone()));
         let sites = self.attachments.iter().flat_map(|attachment| attachment.sites.iter().flatten());
         gateways.chain(sites.map(|site| site.listener.parent.clone())).chain([self.id.clone()]).collect()
     }
@@ -149,11 +150,11 @@ impl Route {
 
 /// Returns the Gateway or ListenerSet that a route in `namespace` refers to.
 pub(crate) fn parent_id(namespace: &str, reference: &ParentReference) -> Option<ObjectId> {
-    let kind = reference.kind.as_deref().unwrap_or("Gateway");
-    let is_known =
-        reference.group.as_deref().is_none_or(|group| group == GROUP) && ["Gateway", "ListenerSet"].contains(&kind);
-    let name = || NamespacedName::new(reference.namespace.as_deref().unwrap_or(namespace), &reference.name);
-    is_known.then(|| ObjectId::new(kind, name()))
+    let kind = reference.kind.as_deref().map_or(Some(ObjectKind::Gateway), ObjectKind::parse)?;
+    if !kind.is_parent() || reference.group.as_deref().is_some_and(|group| group != GROUP) {
+        return None;
+    }
+    Some(ObjectId::new(kind, NamespacedName::new(reference.namespace.as_deref().unwrap_or(namespace), &reference.name)))
 }
 
 /// Attaches a route. Returns `None` if no parent belongs to this controller. Without an API server no other controller
@@ -220,7 +221,9 @@ fn sites(
     }
     let written = route.hostnames().unwrap_or_default();
     // It would get the connections without SNI, whose requests may be for the hosts of other namespaces.
-    if kind == "TLSRoute" && written.is_empty() && parent.fleet.as_ref().is_some_and(|fleet| fleet.gateway().is_none())
+    if kind == ObjectKind::TlsRoute
+        && written.is_empty()
+        && parent.fleet.as_ref().is_some_and(|fleet| fleet.gateway().is_none())
     {
         listeners.retain(|(_, listener)| listener.domain.as_ref().is_none_or(|domain| !domain.is_any()));
         if listeners.is_empty() {

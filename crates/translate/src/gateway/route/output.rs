@@ -22,7 +22,7 @@ use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::model::{
     BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, Severity, SharedResources, reasons,
 };
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::tenancy::owner::Conflict;
 use crate::tenancy::port_claims::ListenerMode;
 use crate::tenancy::port_owner::Decision;
@@ -243,7 +243,7 @@ impl<'a> Builder<'a> {
             let mut backends = Backends::new(view, &self.route.id, key.1.clone());
             let fleet = key.0.and_then(|fleet| view.gateway_fleet(fleet));
             let traffic = match route.kind() {
-                "UDPRoute" => Traffic::Udp,
+                ObjectKind::UdpRoute => Traffic::Udp,
                 _ if is_passthrough => Traffic::Passthrough,
                 _ => Traffic::Tcp,
             };
@@ -355,7 +355,7 @@ impl<'a> Builder<'a> {
                 Ok(None)
             }
             Decision::Lost(conflict @ Conflict::Older(winner))
-                if winner.kind() == "Ingress" && winner.key().namespace == namespace =>
+                if winner.kind() == ObjectKind::Ingress && winner.key().namespace == namespace =>
             {
                 Err(taken(format!("{conflict}; remove the host from the Ingress to move it to this route")))
             }
@@ -434,7 +434,7 @@ impl<'a> Builder<'a> {
             let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
             ids.extend(ports.iter().map(|port| ((fleet, host, domain, *port), id.clone())));
             let (listeners, exclusive) = (ports, placement.is_exclusive);
-            let grpc = self.route.id.kind() == "GRPCRoute";
+            let grpc = self.route.id.kind() == ObjectKind::GrpcRoute;
             let claims = Claims {
                 listeners,
                 host: host.clone(),

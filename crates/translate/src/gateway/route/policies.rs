@@ -13,7 +13,7 @@ use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::parent::status::OwnerView;
 use crate::gateway::problem::Problem;
 use crate::model::HostKey;
-use crate::objects::{NamespacedName, ObjectId, Tenancy};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind, Tenancy};
 use crate::references::ReferenceView;
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
 use crate::tenancy::port_owner::Decision;
@@ -48,7 +48,7 @@ impl<'a> ListenerPolicies<'a> {
         let mut levels: BTreeMap<_, [Vec<&'a RoutePolicy>; 4]> = BTreeMap::new();
         let mut missing = BTreeMap::new();
         for attachment in &route.attachments {
-            let gateway = ObjectId::new("Gateway", attachment.gateway.clone());
+            let gateway = ObjectId::new(ObjectKind::Gateway, attachment.gateway.clone());
             for site in attachment.sites.iter().flatten() {
                 let Some((fleet, port)) = attachment.fleet.as_ref().zip(site.port) else { continue };
                 let key = (fleet, port, &site.host);

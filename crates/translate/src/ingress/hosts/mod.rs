@@ -18,7 +18,7 @@ use reservations::Reservations;
 use super::rules::FleetView;
 use crate::collections::SmallSet;
 use crate::model::{Claimant, HostKey, HostPorts, SharedResources};
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::tenancy::claims::{HostClaims, NamespaceClaims};
 use crate::tenancy::owner::{Conflict, Ownership};
 use crate::tenancy::port_claims::ClaimKind;
@@ -87,7 +87,7 @@ impl HostState {
         match &self.lost_to {
             Some(conflict) if self.first.is_none() => Conflict::clone(conflict),
             _ => {
-                let source = ObjectId::new("Ingress", self.owner.source.clone());
+                let source = ObjectId::new(ObjectKind::Ingress, self.owner.source.clone());
                 Conflict::Owned { namespace: self.owner.source.namespace.clone(), source, wildcard: None }
             }
         }

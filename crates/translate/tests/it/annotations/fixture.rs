@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use config::{Loaded, Resource, State};
 use serde_json::{Value, json};
-use translate::{Change, Draft, Engine, Finding, FleetConfig, NamespacedName, ObjectId, Settings, Severity};
+use translate::{
+    Change, Draft, Engine, Finding, FleetConfig, NamespacedName, ObjectId, ObjectKind, Settings, Severity,
+};
 
 use crate::support::{certificate, object};
 
@@ -108,7 +110,7 @@ impl Fixture {
         self.0.apply(changes);
         let mut translation = self.0.translation();
         let draft = |namespace, name| {
-            Draft::clone(&translation.drafts[&ObjectId::new("Ingress", NamespacedName::new(namespace, name))])
+            Draft::clone(&translation.drafts[&ObjectId::new(ObjectKind::Ingress, NamespacedName::new(namespace, name))])
         };
         let (draft, of_victim) = (draft("tenant", "subject"), draft("victim", "victim"));
         Outcome { config: translation.fleets.pop_first().unwrap().1, draft, of_victim }

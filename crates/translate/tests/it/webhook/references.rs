@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use translate::webhook::{Classes, review};
-use translate::{Engine, NamespacedName, ObjectId, Settings, reasons};
+use translate::{Engine, NamespacedName, ObjectId, ObjectKind, Settings, reasons};
 
 use super::{class, engine, ingress, put, request};
 
@@ -46,7 +46,8 @@ fn a_missing_object_gets_the_message_of_its_event_until_it_exists_in_the_same_na
         let expected = format!("{kind} shop/{name} does not exist");
         assert!(matches!(&found[..], [warning] if warning.contains(&expected)), "{expected}: {found:?}");
         engine.apply(vec![put(&ingress)]);
-        let events = &engine.translation().drafts[&ObjectId::new("Ingress", NamespacedName::new("shop", "web"))];
+        let events =
+            &engine.translation().drafts[&ObjectId::new(ObjectKind::Ingress, NamespacedName::new("shop", "web"))];
         assert!(events.findings.iter().any(|event| event.to_string().starts_with(&found[0])), "{found:?}: {events:?}");
         // The Secrets are empty, which only their Events reveal.
         engine.apply(vec![put(&object(kind, "shop", name))]);
@@ -114,7 +115,8 @@ fn a_host_is_reported_exactly_if_translation_gives_it_to_the_ingress_of_another_
         let mut engine = engine(&json!({ "tenancy": { "crossNamespacePaths": shares } }), &others);
         let before = warnings(&engine, &own);
         engine.apply(vec![put(&own)]);
-        let events = &engine.translation().drafts[&ObjectId::new("Ingress", NamespacedName::new("shop", "web"))];
+        let events =
+            &engine.translation().drafts[&ObjectId::new(ObjectKind::Ingress, NamespacedName::new("shop", "web"))];
         let lost = events.findings.iter().filter(|finding| finding.reason == reasons::HOST_CONFLICT);
         let expected: Vec<_> = lost.map(|_| LOST).collect();
         assert_eq!(before, expected, "{case} {shares}");
