@@ -208,7 +208,8 @@ async fn serve(arguments: &Arguments, options: &Options) -> anyhow::Result<Optio
 /// Waits for the parent-death signal or the end of standard input.
 fn supervisor_exit() -> anyhow::Result<impl Future<Output = &'static str>> {
     let mut hangup = signal(SignalKind::hangup()).context("cannot wait for SIGHUP")?;
-    let (mut stdin, mut sink) = (tokio::io::stdin(), tokio::io::sink());
+    let mut stdin = tokio::io::stdin();
+    let mut sink = tokio::io::sink();
     Ok(async move {
         tokio::select! {
             _ = tokio::io::copy(&mut stdin, &mut sink) => {}

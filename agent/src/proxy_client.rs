@@ -118,7 +118,8 @@ impl ReloadBackoff {
     /// Resets the count for a new process. Crashes are handled by the core.
     fn set_process(&mut self, start: &str) {
         if self.start != start {
-            (self.start, self.times) = (start.to_owned(), 0);
+            self.start = start.to_owned();
+            self.times = 0;
         }
     }
 

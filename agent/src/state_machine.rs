@@ -149,7 +149,8 @@ impl Agent {
                 match &input {
                     core::Input::Up(config) => {
                         self.proxy.connected = true;
-                        (self.proxy.version, self.proxy.schema) = (config.version.clone(), config.schema);
+                        self.proxy.version = config.version.clone();
+                        self.proxy.schema = config.schema;
                     }
                     core::Input::Down => self.proxy.connected = false,
                     // The remaining effects for this file, including its ACK, depend on the failed write.
@@ -218,7 +219,8 @@ impl Agent {
     fn observe_served_root(&mut self, now: u64) {
         let facts = self.core.facts();
         let serves_all = facts.scalwsd == ScalwsdState::Ready && !self.proxy.hangs && self.core.not_live().is_empty();
-        self.served.observe(facts.applied.filter(|_| serves_all).map(|(_, root)| root), now);
+        let served_root = if serves_all { facts.applied.map(|(_, root)| root) } else { None };
+        self.served.observe(served_root, now);
     }
 
     fn fire_timers(&mut self, now: u64) {

@@ -87,7 +87,8 @@ impl Sessions {
                 });
             }
             Epochs::Counter(counter) => {
-                let (publisher, counter) = (self.publisher.clone(), counter.clone());
+                let publisher = self.publisher.clone();
+                let counter = counter.clone();
                 // Sessions must not wait for the disk.
                 tokio::task::spawn_blocking(move || {
                     if publisher.fleets.epoch() > reported {
@@ -152,7 +153,8 @@ impl SessionHandler for Sessions {
         let name = convert::fleet_name(&agent.fleet);
         let fleet = self.publisher.fleets.get(&name).or_else(|| self.publisher.fleets.unknown())?;
         let agent = if agent.pod.is_empty() { &agent.uid } else { &agent.pod }.clone();
-        let (timeline, member_acks) = (self.timeline_of(&name), Mutex::default());
+        let timeline = self.timeline_of(&name);
+        let member_acks = Mutex::default();
         Some(Welcome {
             fleet,
             name: agent.clone(),

@@ -154,7 +154,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             return Err(why.context("the cases cannot run"));
         }
         eprintln!("cases not run: {why:#}");
-        names.iter().for_each(|name| eprintln!("  not run: {name}"));
+        for name in names.iter() {
+            eprintln!("  not run: {name}");
+        }
         return Ok(());
     }
     let product = binaries::build(options.release)?.join("scalwsctl");
@@ -165,7 +167,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut runner = program_at_root(environment.join("bin/python"), ["-B"]);
     runner.arg(root.join(FOLDER).join("run.py")).arg("--product").arg(&product).arg("--json").arg(&json);
     runner.arg("--jobs").arg(options.jobs.to_string());
-    names.iter().for_each(|name| _ = runner.arg("--case").arg(name));
+    for name in names.iter() {
+        _ = runner.arg("--case").arg(name)
+    }
     if options.keep {
         runner.arg("--keep");
     }
@@ -191,9 +195,15 @@ fn print(summary: &Summary) {
         broken.len(),
         not_yet.len()
     );
-    broken.iter().for_each(|name| eprintln!("  BROKEN   {name}"));
-    not_yet.iter().for_each(|name| eprintln!("  not yet  {name}"));
-    new.iter().for_each(|name| eprintln!("  NEW      {name} passes: add it to {FOLDER}/expected.toml"));
+    for name in broken.iter() {
+        eprintln!("  BROKEN   {name}");
+    }
+    for name in not_yet.iter() {
+        eprintln!("  not yet  {name}");
+    }
+    for name in new.iter() {
+        eprintln!("  NEW      {name} passes: add it to {FOLDER}/expected.toml");
+    }
 }
 
 #[cfg(test)]

@@ -81,7 +81,8 @@ pub(crate) fn wait_timeout(child: &mut Child, timeout: Duration) -> Result<Optio
 
 /// Calls `run` for every item, on `jobs` threads. Items start in order; results are unordered.
 pub(crate) fn parallel<T: Sync, R: Send>(jobs: usize, items: &[T], run: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let (next, (sender, results)) = (AtomicUsize::new(0), std::sync::mpsc::channel());
+    let next = AtomicUsize::new(0);
+    let (sender, results) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {

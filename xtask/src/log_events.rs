@@ -74,7 +74,7 @@ pub(crate) fn read(source: &str) -> Vec<Event> {
         // A backslash at the end of a line joins it with the next.
         let last: String = arguments.pop().unwrap_or_default().split("\\\n").map(str::trim_start).collect();
         let is_fixed = !last.contains('{') && !arguments.iter().any(|argument| argument.starts_with('"'));
-        let message = serde_json::from_str(&last).ok().filter(|_| is_fixed);
+        let message = if is_fixed { serde_json::from_str(&last).ok() } else { None };
         let names = arguments.iter().filter_map(|argument| argument.split('=').next());
         let fields = names.map(|name| name.trim_matches(['%', '?', ' ']).to_owned()).collect();
         Some(Event { line: before.lines().count(), level, message, fields })
@@ -84,7 +84,10 @@ pub(crate) fn read(source: &str) -> Vec<Event> {
 
 /// Splits the arguments of a call, up to its closing parenthesis.
 fn arguments(text: &str) -> Vec<&str> {
-    let (mut arguments, mut start, mut depth, mut quoted) = (Vec::new(), 0, 0_usize, false);
+    let mut arguments = Vec::new();
+    let mut start = 0;
+    let mut depth = 0_usize;
+    let mut quoted = false;
     let mut characters = text.char_indices();
     while let Some((at, c)) = characters.next() {
         match c {

@@ -9,7 +9,9 @@ pub(crate) type Step<'a> = (&'a str, &'a dyn Fn() -> Result<()>);
 
 /// Runs the steps in order, continuing after a failure unless `fail_fast` is set.
 pub(crate) fn run(steps: &[Step], fail_fast: bool) -> Result<()> {
-    let (start, mut table, mut failed) = (Instant::now(), String::new(), Vec::new());
+    let start = Instant::now();
+    let mut table = String::new();
+    let mut failed = Vec::new();
     for (name, step) in steps {
         eprintln!("\n==== {name}");
         let start = Instant::now();

@@ -123,7 +123,8 @@ impl Candidates {
             return;
         }
         let address_at = |list: &[Candidate], at: usize| list.get(at).map(|candidate| candidate.address.clone());
-        let (current, planned) = (address_at(&self.list, self.current), address_at(&self.list, self.planned));
+        let current = address_at(&self.list, self.current);
+        let planned = address_at(&self.list, self.planned);
         let mut old = std::mem::take(&mut self.list);
         for address in addresses.into_iter().take(MAX_CANDIDATES) {
             if self.list.iter().any(|known| known.address == address) {
@@ -145,7 +146,8 @@ impl Candidates {
         let fresh = self.list.iter().position(|known| !known.tried).unwrap_or(random);
         let first = planned.is_none();
         let planned = find(planned).unwrap_or(if first { random } else { fresh });
-        (self.current, self.planned) = (find(current).unwrap_or(planned), planned);
+        self.current = find(current).unwrap_or(planned);
+        self.planned = planned;
     }
 
     /// Returns the number of candidates.
@@ -241,7 +243,8 @@ impl Candidates {
         }
         self.begin_round();
         self.rounds = 0;
-        (self.responded, self.unsure_leader) = (true, Some(self.current));
+        self.responded = true;
+        self.unsure_leader = Some(self.current);
         self.list[self.current].tried = true;
         // Avoid a tight loop while there is no leader.
         let wait = self.searched_at.map_or(0, |at| at.saturating_add(SEARCH_INTERVAL_MS).saturating_sub(now));
@@ -269,7 +272,8 @@ impl Candidates {
     }
 
     fn plan(&mut self, next: usize, now: u64, wait: u64) {
-        (self.planned, self.due) = (next, now.saturating_add(wait));
+        self.planned = next;
+        self.due = now.saturating_add(wait);
         self.retries = 0;
     }
 

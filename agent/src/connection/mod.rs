@@ -138,8 +138,8 @@ impl<B: Bootstrap> Enrollment<B> {
     }
 
     async fn open(&mut self, attempt: &Attempt) -> Result<Link, LinkError> {
-        let (connect, response) =
-            (Duration::from_millis(attempt.connect_ms), Duration::from_millis(attempt.response_ms));
+        let connect = Duration::from_millis(attempt.connect_ms);
+        let response = Duration::from_millis(attempt.response_ms);
         let credentials = self.current(&attempt.address, connect + response).await?;
         let opened = timeout(connect, client::connect(&attempt.address.push, &credentials)).await;
         let opened = opened
@@ -269,7 +269,8 @@ impl<B: Bootstrap> Connector<B> {
         match self.open(&attempt).await {
             Ok(link) => Some((link, attempt.response_ms)),
             Err(outcome) => {
-                let (now, rng) = (self.now_ms(), self.rng.random());
+                let now = self.now_ms();
+                let rng = self.rng.random();
                 self.candidates.ended(now, rng, false, &outcome);
                 None
             }
@@ -303,7 +304,8 @@ impl<B: Bootstrap> Connector<B> {
                 never = self.enrollment.renew_forever(&renew_at) => match never {},
                 () = wait_for_unsure(&mut is_unsure, true) => {}
             }
-            let (now, rng) = (self.now_ms(), self.rng.random());
+            let now = self.now_ms();
+            let rng = self.rng.random();
             let several = self.candidates.start_search(now, rng);
             tokio::select! {
                 end = &mut end => {
@@ -328,7 +330,8 @@ impl<B: Bootstrap> Connector<B> {
             match self.open(&attempt).await {
                 Ok(link) => return (link, attempt.response_ms),
                 Err(outcome) => {
-                    let (now, rng) = (self.now_ms(), self.rng.random());
+                    let now = self.now_ms();
+                    let rng = self.rng.random();
                     self.candidates.search_failed(now, rng, &outcome);
                 }
             }
@@ -336,7 +339,8 @@ impl<B: Bootstrap> Connector<B> {
     }
 
     fn ended(&mut self, end: &Ended) {
-        let (now, rng) = (self.now_ms(), self.rng.random());
+        let now = self.now_ms();
+        let rng = self.rng.random();
         self.candidates.ended(now, rng, end.served, &end.outcome());
         if end.served {
             self.failures = 0;

@@ -111,7 +111,8 @@ impl Bootstrap for Replicas {
         self.finish_lookup(Duration::ZERO).await;
         if self.lookup.is_none() && (refresh || self.resolved_at.is_none_or(|at| at.elapsed() >= DNS_TTL)) {
             let lookup = resolve(self.options.hosts.clone(), self.options.push_port, self.known.clone());
-            (self.lookup, self.resolved_at) = (Some(tokio::spawn(lookup)), Some(Instant::now()));
+            self.lookup = Some(tokio::spawn(lookup));
+            self.resolved_at = Some(Instant::now());
             self.finish_lookup(if self.known.iter().all(Vec::is_empty) { Duration::MAX } else { DNS_WAIT }).await;
         }
         let mut candidates = Vec::new();

@@ -147,7 +147,8 @@ impl MemberLane {
     /// A crash during a reload (`loading`) is not blamed on a concurrent member update.
     pub(super) fn down(&mut self, loading: bool) {
         let Some(start) = self.up.take() else { return };
-        let interrupted = |result: Option<MemberSet>| result.filter(|_| !loading).map(|set| (start, set.digest));
+        let interrupted =
+            |result: Option<MemberSet>| if loading { None } else { result.map(|set| (start, set.digest)) };
         match std::mem::replace(&mut self.operation, Operation::Idle) {
             Operation::Change(change, result) => {
                 self.interrupted = interrupted(result);
@@ -222,10 +223,11 @@ impl MemberLane {
 
     pub(super) fn on_batch_response(&mut self, result: Result<Vec<Digest>, CallError>, out: &mut Vec<Effect>) {
         let Operation::Batch { changes, is_current } = &mut self.operation else { return };
-        let (changes, is_current) = (std::mem::take(changes), *is_current);
+        let changes = std::mem::take(changes);
+        let is_current = *is_current;
         self.operation = Operation::Idle;
         if result.as_ref().is_ok_and(|digests| digests.iter().eq(changes.iter().map(|(_, set)| &set.digest))) {
-            let last = changes.last().filter(|_| is_current).map(|(change, _)| change.seq);
+            let last = if is_current { changes.last().map(|(change, _)| change.seq) } else { None };
             self.record_all(changes.into_iter().map(|(change, set)| (change.set, Some(set))), out);
             match last {
                 Some(seq) => self.done(seq, out),
@@ -402,7 +404,9 @@ impl MemberLane {
     /// Completes a comparison that found no difference.
     pub(super) fn matched(&mut self, out: &mut Vec<Effect>) {
         if matches!(self.operation, Operation::Listing) {
-            (self.operation, self.compared, self.first_contact) = (Operation::Idle, true, false);
+            self.operation = Operation::Idle;
+            self.compared = true;
+            self.first_contact = false;
             self.advance(out);
         }
     }
@@ -421,7 +425,8 @@ impl MemberLane {
 
     /// Journals sets in one write. `None` drops a set.
     fn record_all(&mut self, changes: impl IntoIterator<Item = (Arc<str>, Option<MemberSet>)>, out: &mut Vec<Effect>) {
-        let (sets, mut lines) = (Arc::make_mut(&mut self.sets), Vec::new());
+        let sets = Arc::make_mut(&mut self.sets);
+        let mut lines = Vec::new();
         for (name, set) in changes {
             let old = sets.get(&name).map(|old| compaction::set_len(&name, &old));
             self.live = self.live.saturating_sub(old.unwrap_or_default());
@@ -458,7 +463,8 @@ impl MemberLane {
         if let Some((len, live)) = self.lens_before.take()
             && !done
         {
-            (self.len, self.live) = (len, live);
+            self.len = len;
+            self.live = live;
             self.compact_from = len.saturating_mul(2);
         }
         self.advance(out);

@@ -36,7 +36,8 @@ impl Driver {
     /// Repairs the files that another process has changed, or that `scalwsd` has failed to read.
     pub(super) fn check_volume(&mut self) {
         let reports = |code: &str| self.agent.core.not_live().iter().any(|entry| entry.code == code);
-        let (unreadable, key_missing) = (reports(codes::VOLUME), reports(codes::KEY_MISSING));
+        let unreadable = reports(codes::VOLUME);
+        let key_missing = reports(codes::KEY_MISSING);
         let [config, members, keys] = &mut self.repairs;
         let config = config.is_due(self.volume.is_damaged(File::Config) || unreadable);
         let members = members.is_due(self.volume.is_damaged(File::Members));

@@ -313,7 +313,8 @@ impl Driver {
 
     fn check(&self, journal: Arc<str>, commit: u64) {
         tracing::error!(commit, "scalwsd crashed during a reload; searching for the resource that caused it");
-        let (checker, checked) = (self.checker.clone(), self.checked.0.clone());
+        let checker = self.checker.clone();
+        let checked = self.checked.0.clone();
         tokio::spawn(async move {
             let dead = checker.find_crashing(&journal, commit).await;
             let _gone = checked.send(dead).await;

@@ -37,7 +37,8 @@ impl Volume {
     /// Opens a volume and reads its contents. Removes invalid files from `keys/`.
     pub fn open(directory: &Path) -> io::Result<(Volume, VolumeImage)> {
         let keys = directory.join(KEYS_DIR);
-        let (config, members) = (directory.join(CONFIG_FILE), directory.join(MEMBERS_FILE));
+        let config = directory.join(CONFIG_FILE);
+        let members = directory.join(MEMBERS_FILE);
         let image = VolumeImage {
             config: RestoredConfig::read(&*open_or_empty(&config)?)?,
             members: RestoredMembers::read(&*open_or_empty(&members)?)?,

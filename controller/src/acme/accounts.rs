@@ -94,15 +94,17 @@ impl Accounts {
         });
         let until = |error: &CaError| Instant::now() + error.retry_after.unwrap_or(FAILURE_SHARED_FOR);
         let shared = loaded.clone().map_err(|error| (error.clone(), until(&error)));
-        *slot = Some(shared).filter(|_| !loaded.as_ref().is_err_and(|error| error.is("badNonce")));
+        *slot = if !loaded.as_ref().is_err_and(|error| error.is("badNonce")) { Some(shared) } else { None };
         loaded
     }
 
     async fn load(&self, store: &Store, fleet: &FleetName) -> Result<Account, CaError> {
         let local = |error: anyhow::Error| CaError::new(ErrorKind::Unavailable, &format!("{error:#}"));
-        let (name, builder) = (self.secret_name(fleet), Account::builder_with_http(Box::new(self.transport.clone())));
+        let name = self.secret_name(fleet);
+        let builder = Account::builder_with_http(Box::new(self.transport.clone()));
         let entry = store.get(&name).await.map_err(local)?;
-        let (mut data, contact) = (entry.data.clone(), Vec::from_iter(self.contact.iter().map(String::as_str)));
+        let mut data = entry.data.clone();
+        let contact = Vec::from_iter(self.contact.iter().map(String::as_str));
         data.insert(CONTACT.to_owned(), SecretBytes::new(contact.join(",").into_bytes()));
         let stored = data.get(CREDENTIALS).map(|json| serde_json::from_slice::<AccountCredentials>(json.as_slice()));
         if let Some(Ok(credentials)) = stored {
@@ -130,7 +132,8 @@ impl Accounts {
 
     /// Deletes the stored account of a fleet. With `id`, it does so only if that is the loaded account.
     pub(super) async fn delete(&self, store: &Store, fleet: &FleetName, id: Option<&str>) -> anyhow::Result<()> {
-        let (name, slot) = (self.secret_name(fleet), self.slot(fleet));
+        let name = self.secret_name(fleet);
+        let slot = self.slot(fleet);
         let mut slot = slot.lock().await;
         if id.is_some_and(|id| !matches!(&*slot, Some(Ok(account)) if account.id() == id)) {
             return Ok(());

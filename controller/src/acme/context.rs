@@ -72,7 +72,8 @@ impl Context {
 
     /// Publishes the state of a host, and logs it if it has changed.
     pub(super) fn report(&self, record: &Record, state: AcmeState, message: String) {
-        let (AcmeHost { fleet, namespace, host }, now) = (&record.host, now());
+        let AcmeHost { fleet, namespace, host } = &record.host;
+        let now = now();
         let progress = Progress {
             state,
             message: message.clone(),
@@ -81,7 +82,8 @@ impl Context {
         };
         let has_event = progress.has_event;
         let is_new = self.view.report.update(|report| report.set_acme_progress(&record.host.secret_name(), progress));
-        let (is_warning, state) = (state.is_warning(), state.as_str());
+        let is_warning = state.is_warning();
+        let state = state.as_str();
         match is_new && has_event {
             true if is_warning => {
                 tracing::warn!(%host, namespace, %fleet, state, why = message, "no certificate was issued")

@@ -65,7 +65,8 @@ impl Acme {
         if let Some(error) = policy.error() {
             tracing::error!(error, "the domain policy is malformed; no certificate is ordered or renewed");
         }
-        let (accounts, orders_per_hour) = (Accounts::new(args, &settings.directory)?, args.acme_orders_per_hour.get());
+        let accounts = Accounts::new(args, &settings.directory)?;
+        let orders_per_hour = args.acme_orders_per_hour.get();
         Ok(Some(Acme { settings, policy, orders_per_hour: orders_per_hour as usize, accounts, store }))
     }
 

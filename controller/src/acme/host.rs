@@ -128,7 +128,9 @@ impl HostTask {
 
     /// Makes one attempt and records its result, or returns when the namespace's cap allows one.
     async fn order(&self, loaded: &mut Loaded) -> anyhow::Result<Option<i64>> {
-        let (context, namespace, began) = (&*self.context, &self.host.namespace, now());
+        let context = &*self.context;
+        let namespace = &self.host.namespace;
+        let began = now();
         let is_counted = loaded.record.certificate.is_none() && loaded.record.state.order.is_none();
         if is_counted {
             let (taken, limit) = {
@@ -171,7 +173,9 @@ impl HostTask {
     }
 
     async fn attempt(&self, loaded: &mut Loaded) -> Result<Certificate, Fault> {
-        let (context, fleet, mut retries) = (&*self.context, &self.host.fleet, 0..NONCE_RETRIES);
+        let context = &*self.context;
+        let fleet = &self.host.fleet;
+        let mut retries = 0..NONCE_RETRIES;
         loop {
             let result = match context.accounts.get(&context.store, fleet).await {
                 Ok(account) => {
@@ -215,7 +219,8 @@ impl HostTask {
     }
 
     async fn delete(&self, loaded: &Loaded) -> anyhow::Result<()> {
-        let (context, AcmeHost { fleet, namespace, host }) = (&*self.context, &self.host);
+        let context = &*self.context;
+        let AcmeHost { fleet, namespace, host } = &self.host;
         // The account of a shared fleet stays, because it may be bound to an external account or named by CAA records.
         if fleet.gateway().is_some() && !context.view.report.read(|report| report.acme().has_requests(fleet)) {
             context.accounts.delete(&context.store, fleet, None).await?;

@@ -108,7 +108,8 @@ impl Attempt<'_> {
         let identifiers = [Identifier::Dns(record.host.host.to_string())];
         let has_window =
             record.state.renew_at.is_some() && record.state.issued_by.as_ref() == Some(&record.state.directory);
-        let replacement = match record.certificate_id().filter(|_| has_window) {
+        let replaced = if has_window { record.certificate_id() } else { None };
+        let replacement = match replaced {
             Some(id) => {
                 Some(self.account.new_order(&NewOrder::new(&identifiers).replaces(id)).await.map_err(CaError::from))
             }
@@ -146,7 +147,8 @@ impl Attempt<'_> {
         let body = ChallengeBody { key_authorization: offered.key_authorization().as_str().to_owned() };
         body.check(&offered.token)
             .map_err(|_| fault(ErrorKind::Unavailable, "the CA sent an invalid challenge token"))?;
-        let (host, token) = (self.loaded.record.host.clone(), offered.token.clone());
+        let host = self.loaded.record.host.clone();
+        let token = offered.token.clone();
         let challenge = AcmeChallenge { host, token, key_authorization: body.key_authorization };
         if let Some(open) = &mut self.loaded.record.state.order
             && open.challenge.as_ref() != Some(&challenge)
@@ -164,8 +166,11 @@ impl Attempt<'_> {
 
     /// Waits until all ready proxies, at least one, serve the challenge. The CA may reach any of them.
     async fn wait_for_proxies(&self, AcmeChallenge { host, token, .. }: &AcmeChallenge) -> anyhow::Result<()> {
-        let (Attempt { context, loaded, .. }, began) = (self, Instant::now());
-        let (fleets, report, id) = (&context.view.fleets, &context.view.report, host.challenge_id(token));
+        let Attempt { context, loaded, .. } = self;
+        let began = Instant::now();
+        let fleets = &context.view.fleets;
+        let report = &context.view.report;
+        let id = host.challenge_id(token);
         let mut is_stalled = false;
         loop {
             let now_us = report.now_us();

@@ -18,7 +18,8 @@ impl DomainPolicy {
             match parse_entry(entry) {
                 Ok((namespace, domains)) => policy.entry(namespace).or_default().extend(domains),
                 Err(why) => {
-                    let (number, why) = (index + 1, sanitize(&why, 400));
+                    let number = index + 1;
+                    let why = sanitize(&why, 400);
                     return DomainPolicy(Err(format!("value {number} of --acme-domains is malformed: {why}")));
                 }
             }

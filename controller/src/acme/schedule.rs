@@ -49,7 +49,8 @@ pub(super) enum Step {
 impl Settings {
     /// Returns the next step. `is_stored` is whether the record exists in the store.
     pub(super) fn next(&self, record: &Record, is_stored: bool, demand: &Demand, now: i64) -> Step {
-        let (state, updated) = (&record.state, self.updated(&record.state, demand, now));
+        let state = &record.state;
+        let updated = self.updated(&record.state, demand, now);
         if is_stored && updated != *state {
             return Step::Save(Box::new(updated));
         }
@@ -91,7 +92,9 @@ impl Settings {
         }
         new.unused_since = (*demand == Demand::Unused).then(|| new.unused_since.unwrap_or(now));
         // The order stays, so that an object that comes back does not cause another.
-        if let Some(order) = new.order.as_mut().filter(|_| !matches!(demand, Demand::Requested { .. })) {
+        if !matches!(demand, Demand::Requested { .. })
+            && let Some(order) = new.order.as_mut()
+        {
             order.challenge = None;
         }
         new
@@ -99,7 +102,8 @@ impl Settings {
 
     /// Returns when the certificate is due for renewal, or `None` if there is none.
     pub(super) fn renewal_time(&self, record: &Record) -> Option<i64> {
-        let (leaf, state) = (&record.certificate.as_ref()?.leaf, &record.state);
+        let leaf = &record.certificate.as_ref()?.leaf;
+        let state = &record.state;
         if state.issued_by.as_ref().is_some_and(|directory| *directory != self.directory) {
             return Some(state.issued_at);
         }
@@ -131,12 +135,15 @@ impl Settings {
         }
         // Some failures of an order look like an outage, so no order is retried forever.
         state.order.take_if(|order| error.kind == ErrorKind::Rejected || order.created_at < now - DAY);
-        (state.directory, state.retry_at, state.error) = (self.directory.clone(), retry_at, Some(error.message));
+        state.directory = self.directory.clone();
+        state.retry_at = retry_at;
+        state.error = Some(error.message);
     }
 
     /// Records a new certificate.
     pub(super) fn issue(&self, record: &mut Record, certificate: Certificate, now: i64) {
-        let (issued_by, state) = (Some(self.directory.clone()), without_attempts(record.state.clone()));
+        let issued_by = Some(self.directory.clone());
+        let state = without_attempts(record.state.clone());
         record.state = State { issued_by, issued_at: now, renew_at: None, check_at: now, ..state };
         record.certificate = Some(certificate);
     }
@@ -154,7 +161,8 @@ impl Settings {
     pub(super) fn describe(&self, record: &Record, demand: &Demand) -> Option<(AcmeState, String)> {
         let expiry = record.certificate.as_ref().map(|certificate| format_time(certificate.leaf.not_after));
         let current = expiry.as_ref().map(|time| format!("; the current certificate expires at {time}"));
-        let (state, current) = (&record.state, current.unwrap_or_default());
+        let state = &record.state;
+        let current = current.unwrap_or_default();
         Some(match (demand, &state.error, expiry.zip(self.renewal_time(record))) {
             (Demand::Unused, ..) => return None,
             (Demand::Denied(why), ..) => (AcmeState::Denied, format!("{why}{current}")),

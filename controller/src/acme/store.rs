@@ -102,7 +102,8 @@ impl ClusterStore {
     }
 
     async fn set(&self, name: &str, old: &Entry, data: Option<Data>) -> Result<Entry> {
-        let (api, mut metadata) = (self.api(), old.metadata.clone().unwrap_or_default());
+        let api = self.api();
+        let mut metadata = old.metadata.clone().unwrap_or_default();
         let Some(data) = data else {
             let preconditions = Preconditions { resource_version: metadata.resource_version, uid: metadata.uid };
             let params = DeleteParams::default().preconditions(preconditions);
@@ -112,10 +113,12 @@ impl ClusterStore {
         metadata.labels.get_or_insert_default().insert(LABEL.to_owned(), kind.to_owned());
         metadata.name = Some(name.to_owned());
         let data = data.into_iter().map(|(key, value)| (key, ByteString(value.as_slice().to_vec()))).collect();
-        let (secret, params) = (Secret { metadata, data: Some(data), ..Secret::default() }, PostParams::default());
-        let written = match old.exists() {
-            true => self.call("update", name, api.replace(name, &params, &secret)).await,
-            false => self.call("create", name, api.create(&params, &secret)).await,
+        let secret = Secret { metadata, data: Some(data), ..Secret::default() };
+        let params = PostParams::default();
+        let written = if old.exists() {
+            self.call("update", name, api.replace(name, &params, &secret)).await
+        } else {
+            self.call("create", name, api.create(&params, &secret)).await
         };
         written.map(entry_of)
     }
@@ -176,7 +179,8 @@ impl DirectoryStore {
     }
 
     fn set(&self, name: &str, old: &Entry, data: Option<Data>) -> Result<Entry> {
-        let (_lock, file) = (self.lock.lock(), self.file(name));
+        let _lock = self.lock.lock();
+        let file = self.file(name);
         ensure!(self.get(name)?.data == old.data, "{} has changed", file.display());
         let written = match &data {
             Some(data) => {

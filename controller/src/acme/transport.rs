@@ -66,7 +66,8 @@ impl Transport {
         let timed_out = |_| Error::Other(format!("no response within {TIMEOUT:?}").into());
         let (mut parts, body) =
             tokio::time::timeout(TIMEOUT, exchange).await.map_err(timed_out)?.map_err(Error::Other)?;
-        let (status, retry_after) = (parts.status, retry_after(&parts.headers, SystemTime::now()));
+        let status = parts.status;
+        let retry_after = retry_after(&parts.headers, SystemTime::now());
         // instant-acme panics on a large value, and polls without a pause on a small one.
         parts.headers.remove(RETRY_AFTER);
         parts.headers.extend(retry_after.map(|after| (RETRY_AFTER, after.as_secs().max(1).into())));

@@ -83,7 +83,8 @@ async fn authorize(State(access): State<Access>, request: Request, next: Next) -
     let (head, body) = request.into_parts();
     let is_probe =
         head.method == Method::GET && matches!(head.uri.path(), "/healthz" | "/readyz" | "/metrics" | "/identity");
-    match access.denial(&head).filter(|_| !is_probe) {
+    let denial = if is_probe { None } else { access.denial(&head) };
+    match denial {
         Some(why) if access == Access::Probes => failure(StatusCode::NOT_FOUND, why),
         Some(why) => failure(StatusCode::FORBIDDEN, why),
         None => next.run(Request::from_parts(head, body)).await,
@@ -95,9 +96,10 @@ async fn ready(State(api): State<Api>) -> impl IntoResponse {
     if let Some(failure) = api.tasks.failure() {
         return (StatusCode::SERVICE_UNAVAILABLE, format!("{failure}\n"));
     }
-    let (code, first) = match api.status.fleets.is_published() {
-        true => (StatusCode::OK, "ready\n"),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "the initial sync is not complete\n"),
+    let (code, first) = if api.status.fleets.is_published() {
+        (StatusCode::OK, "ready\n")
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "the initial sync is not complete\n")
     };
     let paused = api.status.report.read(|report| report.objects().paused().map(|why| format!("paused: {why}\n")));
     (code, format!("{first}{}{}", paused.unwrap_or_default(), api.watches.errors()))

@@ -121,7 +121,8 @@ async fn scan_objects<T: Send + 'static>(
     request: &WaitRequest,
     work: impl FnOnce(&StatusView, &WaitRequest) -> T + Send + 'static,
 ) -> Result<T, WaitError> {
-    let (status, request) = (status.clone(), request.clone());
+    let status = status.clone();
+    let request = request.clone();
     tokio::task::spawn_blocking(move || work(&status, &request)).await.map_err(|_| WaitError::Stopping)
 }
 
@@ -139,13 +140,10 @@ fn serving(status: &StatusView, request: &WaitRequest) -> BTreeSet<FleetName> {
         let is_wanted = |fleet: &&FleetName| {
             object.kind() != ObjectKind::ProxyFleet || declared.get(fleet).is_some_and(|it| it.consented)
         };
-        report
-            .fleets_needed_by(object)
-            .into_iter()
-            .filter(|_| is_selected(request, object))
-            .filter(is_wanted)
-            .cloned()
-            .collect::<Vec<_>>()
+        if !is_selected(request, object) {
+            return Vec::new();
+        }
+        report.fleets_needed_by(object).into_iter().filter(is_wanted).cloned().collect::<Vec<_>>()
     });
     fleets.flatten().collect()
 }
@@ -189,7 +187,7 @@ fn check_agents(
         } else {
             (awaited == before && serving.contains(&target.fleet)).then_some("the fleet has no proxy")
         };
-        let why = why.filter(|_| request.agents.is_empty());
+        let why = if request.agents.is_empty() { why } else { None };
         response.lagging.extend(why.map(|why| Lagging { agent: target.fleet.to_string(), why: why.to_owned() }));
     }
     let missing = request.replicas.saturating_sub(awaited + unseen.len());

@@ -48,7 +48,8 @@ pub(crate) fn register(registry: &mut Registry, publisher: &Publisher) -> TaskMe
         webhook: WebhookMetrics::new(registry),
         state_failures: state_files::register(registry),
     };
-    let (watches, watch_metrics) = (Arc::clone(&metrics.watches), WatchMetrics::new(registry));
+    let watches = Arc::clone(&metrics.watches);
+    let watch_metrics = WatchMetrics::new(registry);
     let Publisher { fleets, timeline, .. } = publisher.clone();
     registry.on_scrape(move || {
         watch_metrics.update(&watches);

@@ -149,9 +149,10 @@ impl Service {
             tasks: tasks.clone(),
             page: args.status_page,
             identity,
-            confirm_command: match args.supervised {
-                true => format!("scalwsctl confirm --state {}", args.state.display()),
-                false => "scalwsctl confirm".to_owned(),
+            confirm_command: if args.supervised {
+                format!("scalwsctl confirm --state {}", args.state.display())
+            } else {
+                "scalwsctl confirm".to_owned()
             },
         };
         let probe_server = probes.map(|listener| admin::serve_probes(listener, api.clone()));

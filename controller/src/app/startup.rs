@@ -87,13 +87,15 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     // With an election, the Lease provides the epoch.
     let epoch = if replica.leader_elect { 0 } else { counter.raise(0).context("failed to advance the epoch")? };
     // Bound before the admin socket appears, which `scalwsctl up` waits for.
-    let (enroll, push) = (bind(replica.listen, replica.enroll_port)?, bind(replica.listen, replica.push_port)?);
+    let enroll = bind(replica.listen, replica.enroll_port)?;
+    let push = bind(replica.listen, replica.push_port)?;
     let tasks = &Tasks::default();
     let service = Service::start(args, &identity, epoch, acme.as_ref(), tasks).await?;
     tracing::info!(identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
 
     let stop = async move {
-        let (mut stdin, mut sink) = (tokio::io::stdin(), tokio::io::sink());
+        let mut stdin = tokio::io::stdin();
+        let mut sink = tokio::io::sink();
         tokio::select! {
             _ = terminate.recv() => Ok("SIGTERM"),
             _ = interrupt.recv() => Ok("SIGINT"),
@@ -107,13 +109,16 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             (lead, Either::Left(shutdown))
         }
         None => {
-            let (role, term) = (watch::Sender::new(Role::Leading), Arc::new(Term::endless()));
+            let role = watch::Sender::new(Role::Leading);
+            let term = Arc::new(Term::endless());
             (Leadership { role, term, epochs: Epochs::Counter(counter), heartbeat_ms: None }, Either::Right(stop))
         }
     };
     let Publisher { fleets, report, .. } = &service.publisher;
     let enrollments = service.metrics.enrollments.clone();
-    let (role, term, instance) = (lead.role.clone(), Arc::clone(&lead.term), identity.as_str().into());
+    let role = lead.role.clone();
+    let term = Arc::clone(&lead.term);
+    let instance = identity.as_str().into();
     // A separate connection pool keeps status writes from delaying other requests.
     if args.source == SourceKind::Cluster {
         let writer = Writer {
@@ -159,7 +164,8 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
             (Method::Join(JoinTokenAuthenticator { ca, enrollments: enrollments.clone() }), None)
         }
         AgentAuth::PodToken => {
-            let (pod_index, declared) = (Arc::new(PodIndex::default()), fleets.declared());
+            let pod_index = Arc::new(PodIndex::default());
+            let declared = fleets.declared();
             // A separate pool, because the idle connections of other clients may be dead.
             let own = args.api_server.connections().await?;
             let namespaces = args.cluster.settings().namespaces;
@@ -226,8 +232,10 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     stop: S,
 ) -> anyhow::Result<(Leadership, impl Future<Output = S::Output> + use<S>)> {
     service.publisher.report.set_role(Role::Standby);
-    let (lease_duration, heartbeat_ms) = (Duration::from_millis(settings.lease_ms), settings.heartbeat_ms());
-    let (client, name) = (args.api_server.client().await?, &args.replica.lease);
+    let lease_duration = Duration::from_millis(settings.lease_ms);
+    let heartbeat_ms = settings.heartbeat_ms();
+    let client = args.api_server.client().await?;
+    let name = &args.replica.lease;
     let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
     let lease = Lease::new(client, &name.namespace, &name.name, timeout);
     let state = watch::Sender::new(ElectionState::Following { leader: None });
@@ -251,7 +259,8 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     let readiness = step_down_unless_publishing(state.subscribe(), service.publisher.status(), Arc::clone(&step_down));
     service.tasks.spawn("readiness monitor", readiness);
     let port = args.metrics_listen.map(|address| address.port()).filter(|port| *port != 0);
-    let (prober, elector) = (Prober::new(settings.clone(), port), Elector::new(settings));
+    let prober = Prober::new(settings.clone(), port);
+    let elector = Elector::new(settings);
     let term = Arc::new(Term::none());
     let signals = Signals { reported: reports, step_down, release: release.clone() };
     let election = election::run(elector, lease, prober, Arc::clone(&term), state, signals);
@@ -262,7 +271,8 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
         let _on_end = on_end;
         election.await;
     });
-    let (report, own_role) = (Arc::clone(&service.publisher.report), role.clone());
+    let report = Arc::clone(&service.publisher.report);
+    let own_role = role.clone();
     let shutdown = async move {
         // These are not spawned, because they must not change the role during the handover.
         let monitors =

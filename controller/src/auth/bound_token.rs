@@ -139,7 +139,8 @@ pub fn bound(status: &TokenReviewStatus) -> Result<BoundToken, Rejection> {
         _ => None,
     };
     let (pod, uid) = extra(POD_NAME).zip(extra(POD_UID)).ok_or(Rejection::NotPodBound)?;
-    let (namespace, service_account) = (namespace.to_owned(), service_account.to_owned());
+    let namespace = namespace.to_owned();
+    let service_account = service_account.to_owned();
     Ok(BoundToken { namespace, service_account, pod, uid, node: extra(NODE_NAME) })
 }
 

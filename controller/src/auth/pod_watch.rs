@@ -47,7 +47,8 @@ pub(crate) async fn run(
         });
         for scope in wanted {
             watches.entry(scope.clone()).or_insert_with(|| {
-                let (mut watcher, pod_index) = (watcher(connections.clone(), &scope), Arc::clone(&pod_index));
+                let mut watcher = watcher(connections.clone(), &scope);
+                let pod_index = Arc::clone(&pod_index);
                 AbortOnDropHandle::new(tasks.spawn::<()>("pod watch", async move {
                     loop {
                         step(&mut watcher, &scope, &pod_index).await;
@@ -133,7 +134,8 @@ impl Decode for WatchedPod {
     fn decode(_: &str, _: &str, json: &str) -> Result<Result<Arc<Self>, String>, Failure> {
         let pod: Pod =
             serde_json::from_str(json).map_err(|_| Failure::new(FailureKind::Broken, "failed to parse a Pod"))?;
-        let (owned, running) = (bound_token::controller(&pod.metadata).is_ok(), RunningPod::of(&pod));
+        let owned = bound_token::controller(&pod.metadata).is_ok();
+        let running = RunningPod::of(&pod);
         Ok(Ok(Arc::new(WatchedPod { uid: pod.metadata.uid.unwrap_or_default(), owned, running })))
     }
 }

@@ -35,7 +35,8 @@ impl Bucket {
 
     /// Returns whether the bucket is full afterwards.
     fn refill(&mut self, now: Instant) -> bool {
-        let (burst, elapsed) = (f64::from(self.rate.burst), now.saturating_duration_since(self.at));
+        let burst = f64::from(self.rate.burst);
+        let elapsed = now.saturating_duration_since(self.at);
         self.level = (self.level + elapsed.as_secs_f64() * f64::from(self.rate.per_second)).min(burst);
         self.at = self.at.max(now);
         self.level >= burst

@@ -34,7 +34,8 @@ impl RunningPod {
             .flatten()
             .any(|condition| condition.type_ == "Ready" && condition.status == "True");
         let node = pod.spec.as_ref()?.node_name.clone().unwrap_or_default();
-        let (namespace, name) = (pod.metadata.namespace.clone()?, pod.metadata.name.clone()?);
+        let namespace = pod.metadata.namespace.clone()?;
+        let name = pod.metadata.name.clone()?;
         Some(RunningPod { namespace, name, workload, pod: ProxyPod { node, ready } })
     }
 }

@@ -180,7 +180,10 @@ impl CaSync {
                 let new = leads.then(|| Arc::from(self.contents.bundle_pem()));
                 self.bundle.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
             }
-            if let Some(publisher) = publisher.as_mut().filter(|_| leads && self.reported.is_none()) {
+            if leads
+                && self.reported.is_none()
+                && let Some(publisher) = publisher.as_mut()
+            {
                 let fleets = Arc::clone(&declared.borrow_and_update());
                 let status = publisher.publish(&fleets, self.contents.bundle_pem(), &term).await;
                 report.update(|report| report.set_ca_bundles(status));
@@ -226,7 +229,8 @@ impl CaSync {
     }
 
     async fn step(&mut self, api: &Api<Secret>, mut secret: Secret) -> anyhow::Result<()> {
-        let (now, lifetimes) = (SystemTime::now(), self.settings.lifetimes);
+        let now = SystemTime::now();
+        let lifetimes = self.settings.lifetimes;
         let step = plan(now, &self.contents.rotation_state()?, lifetimes);
         let Some(after) = self.contents.after(step, now, lifetimes)? else { return Ok(()) };
         after.write(&mut secret);

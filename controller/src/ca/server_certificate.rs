@@ -30,10 +30,12 @@ pub(crate) async fn renew(
     push_tls: &tls::TlsSlot,
     metrics: &ExpiryGauge,
 ) -> anyhow::Error {
-    let (mut made, mut by) = (SystemTime::now(), ca.load_full());
+    let mut made = SystemTime::now();
+    let mut by = ca.load_full();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let (now, present) = (SystemTime::now(), ca.load_full());
+        let now = SystemTime::now();
+        let present = ca.load_full();
         if !is_due(made, now) && Arc::ptr_eq(&by, &present) {
             continue;
         }
@@ -41,7 +43,8 @@ pub(crate) async fn renew(
             Ok((enroll, push)) => {
                 enroll_tls.store(enroll.load_full());
                 push_tls.store(push.load_full());
-                (made, by) = (now, present);
+                made = now;
+                by = present;
                 tracing::info!("renewed the serving certificate");
             }
             Err(error) => return error.context("failed to renew the serving certificate"),

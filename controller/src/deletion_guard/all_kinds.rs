@@ -116,7 +116,10 @@ impl DeletionGuard {
     }
 
     fn track_cluster_id(&mut self, part: &str, changes: &[Change]) {
-        for change in changes.iter().filter(|_| part == CLUSTER_ID_KIND) {
+        if part != CLUSTER_ID_KIND {
+            return;
+        }
+        for change in changes {
             match change {
                 Change::Put(object) if &*object.key().name == CLUSTER_ID_NAME => {
                     let uid = object.metadata().uid.clone();

@@ -141,9 +141,10 @@ impl KindGuard {
             (part, _, true) => (format!("the API server has no {part} objects left"), "it"),
             (part, ..) => (format!("the API server has only {remaining} of {total} {part} objects left"), "it"),
         };
-        Some(match !paused.auto_release {
-            true => format!("{what}; deletions are paused until {source} has objects again or you confirm them"),
-            false => format!("{what}; deletions are paused until the list is unchanged for 10 s or you confirm them"),
+        Some(if !paused.auto_release {
+            format!("{what}; deletions are paused until {source} has objects again or you confirm them")
+        } else {
+            format!("{what}; deletions are paused until the list is unchanged for 10 s or you confirm them")
         })
     }
 
@@ -205,7 +206,10 @@ impl KindGuard {
         let same =
             self.paused.as_ref().is_some_and(|paused| (paused.empty, paused.auto_release) == (empty, auto_release))
                 && pending_before == self.removals;
-        let since_ms = self.paused.as_ref().filter(|_| same).map_or(now_ms, |paused| paused.since_ms);
+        let since_ms = match &self.paused {
+            Some(paused) if same => paused.since_ms,
+            _ => now_ms,
+        };
         let equal_later = same && now_ms >= since_ms + EQUAL_LIST_AFTER_MS;
         // Paused deletions need an identical list even if some of the objects came back.
         let released = equal_later && auto_release && (!empty || known);
@@ -258,7 +262,10 @@ impl KindGuard {
             return self.pass_initial();
         }
         let same = self.paused.as_ref().is_some_and(|paused| paused.empty == empty) && same_objects;
-        let since_ms = self.paused.as_ref().filter(|_| same).map_or(now_ms, |paused| paused.since_ms);
+        let since_ms = match &self.paused {
+            Some(paused) if same => paused.since_ms,
+            _ => now_ms,
+        };
         self.paused = Some(PendingDeletion { since_ms, empty, auto_release: !empty, repeated: false, missing, total });
         Vec::new()
     }

@@ -20,7 +20,8 @@ pub struct ObjectCounts(BTreeMap<String, BTreeMap<String, usize>>);
 impl ObjectCounts {
     /// Counts a new object.
     pub fn add(&mut self, object: &ObjectId) {
-        let (kind, namespace) = (object.kind().as_str(), &*object.key().namespace);
+        let kind = object.kind().as_str();
+        let namespace = &*object.key().namespace;
         match self.0.get_mut(kind).and_then(|namespaces| namespaces.get_mut(namespace)) {
             Some(count) => *count += 1,
             None => drop(self.0.entry(kind.to_owned()).or_default().insert(namespace.to_owned(), 1)),

@@ -36,7 +36,7 @@ impl Declaration {
     /// Returns the workload whose pods are expected to connect. Creating a ProxyFleet for an arbitrary workload must
     /// not be enough to raise an alert.
     pub(crate) fn consented_workload(&self) -> Option<&Workload> {
-        self.workload.as_ref().filter(|_| self.consented)
+        if self.consented { self.workload.as_ref() } else { None }
     }
 }
 

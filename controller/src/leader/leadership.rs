@@ -93,7 +93,9 @@ pub async fn apply_election(
         {
             publisher.raise_epoch(epoch);
         }
-        if let Some(epoch) = transition.epoch.filter(|_| transition.verify) {
+        if transition.verify
+            && let Some(epoch) = transition.epoch
+        {
             tokio::select! {
                 caught_up = catch_up(&worker, claims.as_deref()) => match caught_up {
                     Ok(()) => tracing::info!(epoch, "cache verified; serving agents"),

@@ -48,7 +48,8 @@ pub(super) enum Failure {
 
 impl ClaimStore {
     pub(crate) fn new(connections: Connections, named: Named) -> ClaimStore {
-        let (connections, stored) = (Mutex::new(connections), Mutex::default());
+        let connections = Mutex::new(connections);
+        let stored = Mutex::default();
         ClaimStore { connections, named, stored, was_forbidden: AtomicBool::new(false) }
     }
 
@@ -150,7 +151,8 @@ impl ClaimStore {
         let binary_data = Some(BTreeMap::from([(KEY.to_owned(), ByteString(contents.clone()))]));
         let map = ConfigMap { metadata, binary_data, ..ConfigMap::default() };
         let by = PatchParams::apply("scalws-controller").force();
-        let (api, params) = (self.api(), PatchParams::default());
+        let api = self.api();
+        let params = PatchParams::default();
         let write = async {
             match api.patch(name, &params, &Patch::Merge(&map)).await {
                 // RBAC can restrict creation by name only with server-side apply.

@@ -41,7 +41,8 @@ impl Publisher {
     /// Creates empty fleets in `epoch` with their report and timeline, and registers their metrics. The first
     /// publication removes the fleets that it does not contain.
     pub fn new(names: impl IntoIterator<Item = FleetName>, epoch: u64, registry: &mut Registry) -> Publisher {
-        let (fleets, timeline) = (Arc::new(Fleets::new(names, epoch)), Arc::new(Timeline::new(registry)));
+        let fleets = Arc::new(Fleets::new(names, epoch));
+        let timeline = Arc::new(Timeline::new(registry));
         let mut report = Report::default();
         for (name, _) in fleets.all() {
             timeline.add_fleet(&name);
@@ -242,7 +243,9 @@ fn record(report: &mut Report, name: &FleetName, publication: Publication, objec
     // The fleet exists, because deleting it needs this lock.
     let Some(fleet) = report.fleet_mut(name) else { return };
     if !fleet.quarantined.is_empty() {
-        touched.iter().for_each(|resource| drop(fleet.quarantined.remove(&resource.to_string())));
+        for resource in touched.iter() {
+            drop(fleet.quarantined.remove(&resource.to_string()));
+        }
     }
     fleet.quarantined.extend(quarantined);
     let FleetReport { quarantined, crashed_on, .. } = fleet;

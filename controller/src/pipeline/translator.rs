@@ -170,7 +170,9 @@ impl Translator {
         if let Some(before) = before {
             let untouched = failed.iter().filter(|object| !before.contains_key(&object.id()));
             let objects = puts(untouched.chain(before.values().flatten()));
-            objects.iter().for_each(|change| state.apply(change));
+            for change in objects.iter() {
+                state.apply(change);
+            }
             // Translation is deterministic, so this is what was published.
             self.engine = Engine::new(state.settings().clone());
             self.restore_owner_table(&owners);
@@ -178,7 +180,9 @@ impl Translator {
             self.engine.apply(objects);
             published = Some(self.engine.translation());
         }
-        changes.iter().for_each(|change| state.apply(change));
+        for change in changes.iter() {
+            state.apply(change);
+        }
         for replacement in self.search(&state) {
             state.apply(&replacement);
             changes.push(replacement);

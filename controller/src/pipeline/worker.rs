@@ -200,9 +200,10 @@ impl Worker {
             // The caller may have timed out.
             match waiting {
                 Waiter::Scan(reply) => drop(reply.send(self.outcome())),
-                Waiter::CatchUp(reply) => drop(reply.send(match self.guard.is_open() {
-                    true => Ok(()),
-                    false => Err(self.guard.paused().unwrap_or_else(|| "the initial sync is not complete".to_owned())),
+                Waiter::CatchUp(reply) => drop(reply.send(if self.guard.is_open() {
+                    Ok(())
+                } else {
+                    Err(self.guard.paused().unwrap_or_else(|| "the initial sync is not complete".to_owned()))
                 })),
             }
         }
@@ -269,7 +270,8 @@ impl Worker {
     /// Passes batches through the mass-deletion guard, and queues them or publishes them together.
     fn process(&mut self, batches: impl IntoIterator<Item = Batch>, started: Instant) {
         let now = self.now_ms();
-        let (mut passed, mut versions) = (Vec::new(), Vec::new());
+        let mut passed = Vec::new();
+        let mut versions = Vec::new();
         let mut oldest = Seen::at(started);
         for Batch { part, observed, listed, findings, stored, seen } in batches {
             versions.extend(stored);
@@ -279,7 +281,9 @@ impl Worker {
             for (changes, is_listed) in [(observed, false), (listed, true)] {
                 passed.extend(self.enqueue(changes, seen.unwrap_or(Seen::at(started)), is_listed));
             }
-            if let Some(seen) = seen.filter(|_| passed.len() > before) {
+            if passed.len() > before
+                && let Some(seen) = seen
+            {
                 oldest = oldest.with(seen);
             }
             self.report_findings(findings);
@@ -298,7 +302,9 @@ impl Worker {
         if !self.published || matches!(self.source, Source::Directory(..)) {
             return changes;
         }
-        changes.into_iter().for_each(|change| self.backlog.push(change, seen, is_listed));
+        for change in changes.into_iter() {
+            self.backlog.push(change, seen, is_listed);
+        }
         Vec::new()
     }
 

@@ -97,7 +97,8 @@ impl Provisioner {
     }
 
     async fn lead(&self) -> Infallible {
-        let (term, report) = (Arc::clone(&self.term), Arc::clone(&self.report));
+        let term = Arc::clone(&self.term);
+        let report = Arc::clone(&self.report);
         let context = Arc::new(Context::new(self.connections.clone(), term, report, self.metrics.clone()));
         let namespaces: Vec<Option<Arc<str>>> = match &*self.namespaces {
             [] => vec![None],
@@ -107,9 +108,12 @@ impl Provisioner {
         // The watches without a list. Starting earlier would cost a request for every object.
         let mut unlisted: BTreeMap<_, Option<String>> = watches.map(|watch| (watch, None)).collect();
         let mut steps = stream::select_all(unlisted.keys().map(|watch| Box::pin(self.watch(watch.clone()))));
-        let (mut desired, mut ca_bundle) = (self.fleets.infrastructure(), self.ca_bundle.clone());
-        let (mut cache, mut reconcilers) = (Cache::default(), HashMap::new());
-        let (mut declared, mut deletions) = (self.fleets.declared(), HashMap::new());
+        let mut desired = self.fleets.infrastructure();
+        let mut ca_bundle = self.ca_bundle.clone();
+        let mut cache = Cache::default();
+        let mut reconcilers = HashMap::new();
+        let mut declared = self.fleets.declared();
+        let mut deletions = HashMap::new();
         loop {
             let abandoned = cache.abandoned(&declared.borrow_and_update());
             deletions.retain(|uid, _| abandoned.contains_key(uid));
@@ -128,7 +132,7 @@ impl Provisioner {
             }
             tokio::select! {
                 Some(WatchStep { watch, changes, has_listed, refusal }) = steps.next() => {
-                    changes.into_iter().for_each(|(name, object)| cache.set(&name, watch.0, object));
+                    for (name, object) in changes.into_iter() { cache.set(&name, watch.0, object); }
                     if !has_listed {
                         unlisted.insert(watch, refusal);
                     } else if unlisted.remove(&watch).is_none() {
@@ -139,7 +143,8 @@ impl Provisioner {
                 Ok(()) = desired.changed() => {}
                 Ok(()) = ca_bundle.changed() => reconcilers.clear(),
             }
-            let (mut desired, ca_bundle) = (desired.borrow_and_update().clone(), ca_bundle.borrow().clone());
+            let mut desired = desired.borrow_and_update().clone();
+            let ca_bundle = ca_bundle.borrow().clone();
             // A Gateway waits only for the watches of its own namespace.
             desired.retain(|_, infrastructure| {
                 let covers =
@@ -167,7 +172,8 @@ impl Provisioner {
     }
 
     fn watch(&self, watch: (usize, Option<Arc<str>>)) -> impl Stream<Item = WatchStep> + use<> {
-        let (kind, mut connections) = (&OWNED_KINDS[watch.0], self.connections.clone());
+        let kind = &OWNED_KINDS[watch.0];
+        let mut connections = self.connections.clone();
         connections.reconnect();
         let selector = Some(GATEWAY_FLEET_LABEL.into());
         let scope = Scope { kind, namespace: watch.1.clone(), selector, field_selector: None };

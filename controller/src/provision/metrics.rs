@@ -27,7 +27,9 @@ impl ProvisionMetrics {
             "Writes of objects that a Gateway owns: `created`, `updated`, `deleted`, `conflict` (HTTP 409) or `failed`";
         let writes = registry.series("provision_writes", ["kind", "result"], help, Counter::default);
         // `rate()` misses the first failure of a series that did not exist before.
-        OWNED_KINDS.iter().for_each(|kind| drop(writes.of([kind.name, "failed"])));
+        for kind in OWNED_KINDS.iter() {
+            drop(writes.of([kind.name, "failed"]));
+        }
         ProvisionMetrics { writes }
     }
 

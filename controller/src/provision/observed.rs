@@ -42,16 +42,20 @@ pub(super) enum Difference {
 
 impl Observed {
     pub(super) fn of(object: &Value) -> Observed {
-        let (metadata, status) = (&object["metadata"], &object["status"]);
+        let metadata = &object["metadata"];
+        let status = &object["status"];
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let owner = list(&metadata["ownerReferences"]).iter().find(|owner| owner["controller"] == true);
         let managed = list(&metadata["managedFields"])
             .iter()
             .find(|entry| entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply");
-        let failure = list(&status["conditions"])
-            .iter()
-            .find(|condition| condition["type"] == "ReplicaFailure" && condition["status"] == "True")
-            .filter(|_| status["readyReplicas"].as_u64().unwrap_or(0) == 0);
+        let failure = if status["readyReplicas"].as_u64().unwrap_or(0) == 0 {
+            list(&status["conditions"])
+                .iter()
+                .find(|condition| condition["type"] == "ReplicaFailure" && condition["status"] == "True")
+        } else {
+            None
+        };
         Observed {
             uid: text(&metadata["uid"]).unwrap_or_default(),
             owner: owner.and_then(|owner| text(&owner["uid"])),

@@ -58,7 +58,8 @@ struct Planned {
 
 impl Planned {
     fn new(infrastructure: &Infrastructure, &Slot { kind, suffix }: &Slot, fields: Option<Value>) -> Planned {
-        let (name, namespace) = (infrastructure.fleet.workload_name() + suffix, &infrastructure.gateway.namespace);
+        let name = infrastructure.fleet.workload_name() + suffix;
+        let namespace = &infrastructure.gateway.namespace;
         let root = if kind.group.is_empty() { "api" } else { "apis" };
         let path =
             format!("/{root}/{}/namespaces/{namespace}/{}/{name}", kind.api_version(kind.versions[0]), kind.plural);
@@ -120,7 +121,8 @@ impl Context {
         let slots = SLOTS.iter().zip(plan::objects(&infrastructure, &ca_bundle));
         let planned: Vec<_> = slots.map(|(slot, fields)| Planned::new(&infrastructure, slot, fields)).collect();
         let record = |error| self.report.update(|report| report.set_provisioned(&infrastructure, error));
-        let (mut rounds, mut failed_rounds) = (0_u32, 0_u32);
+        let mut rounds = 0_u32;
+        let mut failed_rounds = 0_u32;
         loop {
             let objects = cached.borrow_and_update().clone();
             let is_stale = |(planned, object): &(&Planned, &Option<Arc<Observed>>)| match &planned.fields {
@@ -138,7 +140,8 @@ impl Context {
                 if cached.changed().await.is_err() {
                     return;
                 }
-                (rounds, failed_rounds) = (if since.elapsed() < STABLE { rounds } else { 0 }, 0);
+                rounds = if since.elapsed() < STABLE { rounds } else { 0 };
+                failed_rounds = 0;
                 continue;
             }
             let permit = if failed_rounds == 0 { &self.first_attempts } else { &self.retries }.acquire().await;
@@ -197,7 +200,8 @@ impl Context {
                 }
             };
             let (Err(error), kind) = (result, kind.name) else { continue };
-            let (gateway, verb) = (&infrastructure.gateway, if fields.is_some() { "apply" } else { "delete" });
+            let gateway = &infrastructure.gateway;
+            let verb = if fields.is_some() { "apply" } else { "delete" };
             tracing::warn!(%gateway, kind, verb, %error, repeats = true, "failed to write an object of a Gateway");
             // Pods must not start with a foreign account or CA bundle, and no autoscaler may target a foreign Deployment.
             let is_last = matches!(
@@ -221,8 +225,10 @@ impl Context {
         fields: &Value,
     ) -> Result<(), RequestError> {
         let apply_as = |manager: &str, mut object: Value, version: Value| {
-            (object["apiVersion"], object["kind"]) = (kind.api_version(kind.versions[0]).into(), kind.name.into());
-            (object["metadata"]["name"], object["metadata"]["resourceVersion"]) = (name.as_str().into(), version);
+            object["apiVersion"] = kind.api_version(kind.versions[0]).into();
+            object["kind"] = kind.name.into();
+            object["metadata"]["name"] = name.as_str().into();
+            object["metadata"]["resourceVersion"] = version;
             let request = Request::patch(format!("{path}?fieldManager={manager}&force=true"))
                 .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
             self.send(request, object.to_string().into_bytes())
@@ -271,7 +277,8 @@ impl Context {
             Err(error) => return Err(error),
         };
         self.ensure_leader()?;
-        let (uid, version) = (&current["metadata"]["uid"], &current["metadata"]["resourceVersion"]);
+        let uid = &current["metadata"]["uid"];
+        let version = &current["metadata"]["resourceVersion"];
         let response = self.delete(path, json!({ "uid": uid, "resourceVersion": version })).await;
         self.count(kind, "deleted", &response);
         response?;
@@ -303,7 +310,10 @@ impl Context {
     /// Replaces the ports of a Service if `ports` is set. Returns the object's resourceVersion afterwards.
     async fn set_ports(&self, path: &str, current: &Value, ports: Option<Vec<Value>>) -> Result<Value, RequestError> {
         let version = &current["metadata"]["resourceVersion"];
-        let Some(ports) = ports.filter(|_| self.term.holds()) else { return Ok(version.clone()) };
+        if !self.term.holds() {
+            return Ok(version.clone());
+        }
+        let Some(ports) = ports else { return Ok(version.clone()) };
         let patch = json!({ "metadata": { "resourceVersion": version }, "spec": { "ports": ports } });
         let request = Request::patch(path).header(header::CONTENT_TYPE, "application/merge-patch+json");
         Ok(self.send(request, patch.to_string().into_bytes()).await?["metadata"]["resourceVersion"].clone())

@@ -261,7 +261,9 @@ impl Report {
             AgentEvent::Hello { session, uid, scalwsd_version } => {
                 // Reset the applied state: the agent may have a new volume.
                 let Agent { pod, last_health, .. } = std::mem::take(agent);
-                let (last_seen_us, connected_us, has_stream) = (now_us, now_us, true);
+                let last_seen_us = now_us;
+                let connected_us = now_us;
+                let has_stream = true;
                 *agent = Agent {
                     session,
                     uid,
@@ -287,7 +289,8 @@ impl Report {
                 let scalwsd = &agent.scalwsd_version;
                 tracing::info!(agent = agent_name, fleet = %name, scalwsd, "agent connected");
                 agent.session = session;
-                (agent.connected, agent.has_stream) = (true, true);
+                agent.connected = true;
+                agent.has_stream = true;
                 *last_lost = None;
                 recount(applied_counts, previous, agent);
             }
@@ -298,7 +301,8 @@ impl Report {
                     if was_connected {
                         tracing::info!(agent = agent_name, fleet = %name, why, "agent disconnected");
                     }
-                    (agent.connected, agent.has_stream) = (false, false);
+                    agent.connected = false;
+                    agent.has_stream = false;
                     recount(applied_counts, previous, agent);
                     if !*has_expected_pods {
                         prune_disconnected(agents, applied_counts);

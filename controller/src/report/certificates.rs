@@ -66,7 +66,9 @@ impl Certificates {
 
     pub(crate) fn remove_fleet(&mut self, name: &FleetName) {
         let gone: Vec<Key> = self.dates.keys().filter(|(fleet, _)| fleet == name).cloned().collect();
-        gone.iter().for_each(|key| self.set(key, None));
+        for key in gone.iter() {
+            self.set(key, None);
+        }
     }
 
     fn state(&self, dates: Validity) -> Expiry {

@@ -41,7 +41,9 @@ impl Report {
             others.extend(failed.into_iter().flat_map(|resource| self.objects.users_of(name, resource)).cloned());
         }
         others.extend(self.users_of_expired().chain(self.acme.troubled()).cloned());
-        let (mut refused, mut partly, mut warned) = (Vec::new(), Vec::new(), Vec::new());
+        let mut refused = Vec::new();
+        let mut partly = Vec::new();
+        let mut warned = Vec::new();
         for object in self.objects.warned.union(&others) {
             match self.served(object) {
                 Served::Refused => refused.push(object),
@@ -87,7 +89,9 @@ impl Report {
     /// Returns every fleet with its agents. A follower lists no agents.
     pub fn fleet_statuses(&self, now_us: u64) -> Vec<FleetStatus> {
         let fleets = self.proxies.fleets.iter().map(|(fleet_name, fleet)| {
-            let agents = fleet.agents.iter().filter(|_| self.leads()).map(|(name, agent)| AgentStatus {
+            // Only the leader hears from agents.
+            let known = if self.leads() { Some(&fleet.agents) } else { None };
+            let agents = known.into_iter().flatten().map(|(name, agent)| AgentStatus {
                 name: name.clone(),
                 node: agent.node().to_owned(),
                 state: fleet.state_of(agent, now_us),
@@ -100,7 +104,8 @@ impl Report {
                 behind_us: fleet.behind_us(agent, now_us),
             });
             let FleetReport { version, root, .. } = fleet;
-            let (epoch, generation) = (version.epoch, version.generation);
+            let epoch = version.epoch;
+            let generation = version.generation;
             FleetStatus {
                 name: fleet_name.to_string(),
                 epoch,
@@ -154,7 +159,7 @@ impl Report {
 
     /// Returns the status of an object.
     pub fn object_status(&self, object: &ObjectId, desired: &Fleets, now_us: u64) -> ObjectStatus {
-        let addresses = self.addresses_of(object).filter(|_| self.served(object) != Served::Refused);
+        let addresses = if self.served(object) != Served::Refused { self.addresses_of(object) } else { None };
         let mut status = ObjectStatus {
             reference: object.to_string(),
             events: self.events(object),

@@ -55,7 +55,8 @@ impl Report {
         if object.kind() == ObjectKind::Gateway
             && let Some(NotProvisioned::Failed(why)) = self.not_provisioned(object.key())
         {
-            let (reason, message) = (PROVISIONING_FAILED.to_owned(), why.to_owned());
+            let reason = PROVISIONING_FAILED.to_owned();
+            let message = why.to_owned();
             events.push(Event { kind: EventType::Warning, reason, message });
         }
         events.extend(self.certificates_of(object).filter_map(expired));

@@ -116,8 +116,11 @@ impl Report {
         for parent in parents {
             let mut conditions = parent.conditions.to_vec();
             // A refused object has only claims, and its conditions already give the reason.
-            let fleet =
-                parent.fleet.as_ref().filter(|_| draft.served != Served::Refused && !parent.resources.is_empty());
+            let fleet = if draft.served != Served::Refused && !parent.resources.is_empty() {
+                parent.fleet.as_ref()
+            } else {
+                None
+            };
             let not_applied = fleet.and_then(|fleet| {
                 self.not_applied(fleet, &parent.resources, Some(object), context.desired, context.now_us)
             });
@@ -136,7 +139,8 @@ impl Report {
         wanted: &[String],
         &StatusContext { desired, now_us, written, names_laggards }: &StatusContext<'_>,
     ) {
-        let (generation, fleet) = (status.generation, draft.fleets.first());
+        let generation = status.generation;
+        let fleet = draft.fleets.first();
         let addresses = self.gateway_addresses(fleet);
         if !is_false(&draft.conditions, "Accepted") {
             let addresses = addresses.iter().flatten().filter(|it| wanted.is_empty() || wanted.contains(it));

@@ -129,7 +129,8 @@ impl Report {
                 let state = fleet.state_of(agent, now_us);
                 let is_stuck = state != AgentState::Current;
                 if is_stuck && agent.last_health.0 == AgentState::Current {
-                    let (node, why) = (agent.node(), fleet.stuck_reason(agent, now_us));
+let node = agent.node();
+let why = fleet.stuck_reason(agent, now_us);
                     tracing::warn!(fleet = %fleet_name, agent = name, node, state = state.as_str(), why, "agent is not current");
                 } else if !is_stuck && agent.last_health.0 != state {
                     tracing::info!(fleet = %fleet_name, agent = name, node = agent.node(), "agent is current");

@@ -88,7 +88,9 @@ impl<'a> Requirements<'a> {
 
     /// Returns the agent's rejection that affects the object. Waiting does not resolve it.
     fn rejection(&self, agent: &Agent) -> Option<String> {
-        if let Some(rejection) = agent.refused.as_ref().filter(|_| self.fleet.applied_by(agent) < self.generation) {
+        if self.fleet.applied_by(agent) < self.generation
+            && let Some(rejection) = agent.refused.as_ref()
+        {
             return Some(format!(
                 "the agent rejected generation {}: {} ({})",
                 rejection.version.generation, rejection.message, rejection.code
@@ -106,7 +108,7 @@ impl<'a> Requirements<'a> {
     fn at(&self, name: &str, agent: &Agent, not_live_reason: Option<String>, now_us: u64) -> AgentLiveness {
         let since_us = agent.history.reached(self.generation).map(|since| since.max(agent.recovered_us));
         let on_this_stream_ms = since_us.map(|since| now_us.saturating_sub(since) / 1_000);
-        let first_root = self.first_root.filter(|_| agent.recovered_us == 0);
+        let first_root = if agent.recovered_us == 0 { self.first_root } else { None };
         let across_streams_ms = first_root.and_then(|first| agent.served_earlier.for_ms(first, now_us));
         AgentLiveness {
             fleet: self.name.to_string(),
@@ -114,7 +116,7 @@ impl<'a> Requirements<'a> {
             node: agent.node().to_owned(),
             state: self.fleet.state_of(agent, now_us),
             live: not_live_reason.is_none(),
-            for_ms: on_this_stream_ms.max(across_streams_ms).filter(|_| not_live_reason.is_none()),
+            for_ms: if not_live_reason.is_none() { on_this_stream_ms.max(across_streams_ms) } else { None },
             why: not_live_reason.unwrap_or_default(),
         }
     }
@@ -221,7 +223,7 @@ impl Report {
         for (name, agent) in ready().filter(|(_, agent)| agent.connected) {
             // A failure that was reported for an older generation may be fixed in this one.
             let is_current = fleet.applied_by(agent) >= requirements.generation;
-            if let Some(entry) = requirements.failed_resource(agent).filter(|_| is_current) {
+            if is_current && let Some(entry) = requirements.failed_resource(agent) {
                 return Some(NotApplied::NotLive(format!("{name}: {}", not_live(entry))));
             }
             if rejected.is_none() && (is_current || agent.refused.as_ref().is_some_and(|it| !it.transient)) {
@@ -250,7 +252,8 @@ impl Report {
         if object.kind() == ObjectKind::RoutePolicy && self.fleets_needed_by(object).is_empty() {
             return None;
         }
-        let (mut liveness, mut is_any_behind) = (Liveness::default(), false);
+        let mut liveness = Liveness::default();
+        let mut is_any_behind = false;
         for requirements in self.requirements(object, desired) {
             for (name, agent) in &requirements.fleet.agents {
                 liveness.of += 1;
@@ -261,7 +264,8 @@ impl Report {
                 if liveness.lagging.len() < MAX_NAMED_AGENTS {
                     liveness.lagging.push(name.clone());
                 }
-                let rejection = || requirements.rejection(agent).filter(|_| agent.unavailable_reason(now_us).is_none());
+                let rejection =
+                    || if agent.unavailable_reason(now_us).is_none() { requirements.rejection(agent) } else { None };
                 let why = requirements.disabled.map(str::to_owned).or_else(rejection);
                 is_any_behind |= why.is_none();
                 liveness.why = liveness.why.or(why);

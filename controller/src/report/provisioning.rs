@@ -56,7 +56,8 @@ impl Report {
 
     /// Records that `infrastructure` is applied, or why not. Has no effect if the Gateway has changed since.
     pub(crate) fn set_provisioned(&mut self, infrastructure: &Arc<Infrastructure>, error: Option<String>) {
-        let (gateway, result) = (&infrastructure.gateway, (Arc::clone(infrastructure), error));
+        let gateway = &infrastructure.gateway;
+        let result = (Arc::clone(infrastructure), error);
         if self.leads()
             && self.infrastructure(gateway) == Some(infrastructure)
             && self.provisioning.results.get(gateway) != Some(&result)

@@ -116,7 +116,9 @@ impl ProxyReport {
         // Generation 0 only announces an epoch before the initial sync.
         if published.version.generation > 0 {
             fleet.roots.published(&published.root);
-            objects.iter().for_each(|object| fleet.roots.object_changed(object));
+            for object in objects.iter() {
+                fleet.roots.object_changed(object);
+            }
         }
         fleet.version = published.version;
         fleet.root = published.root.short();

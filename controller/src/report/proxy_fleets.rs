@@ -23,7 +23,8 @@ impl Report {
     /// Returns the status of every ProxyFleet as of the last health check, without `lastTransitionTime`.
     pub fn proxy_fleets(&self) -> Vec<(FleetName, ProxyFleetStatus)> {
         let statuses = self.objects.proxy_fleets.iter().filter_map(|id| {
-            let (draft, observed_generation) = (self.objects.drafts.get(id)?, *self.objects.active.get(id)?);
+            let draft = self.objects.drafts.get(id)?;
+            let observed_generation = *self.objects.active.get(id)?;
             let name = FleetName::new(&id.key().namespace, &id.key().name);
             let condition = |kind: &str, status, reason: &str, message: &str| FleetCondition {
                 kind: kind.to_owned(),

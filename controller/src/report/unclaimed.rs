@@ -45,7 +45,8 @@ impl Report {
         }
         let follow = |kind: ObjectKind, namespace: &str, name: &str| {
             let key = NamespacedName::new(namespace, name);
-            let (id, name) = (ObjectId::new(kind, key.clone()), key.to_string());
+            let id = ObjectId::new(kind, key.clone());
+            let name = key.to_string();
             let name = name.trim_start_matches('/');
             match self.unclaimed_reason(&id) {
                 Some(why) => format!("{kind} {name}: {why}"),

@@ -64,9 +64,8 @@ impl From<&str> for Uid {
         let usual = |text: &str| {
             let dashes = [8, 13, 18, 23];
             let formed = text.len() == 36
-                && text.bytes().enumerate().all(|(at, byte)| match dashes.contains(&at) {
-                    true => byte == b'-',
-                    false => matches!(byte, b'0'..=b'9' | b'a'..=b'f'),
+                && text.bytes().enumerate().all(|(at, byte)| {
+                    if dashes.contains(&at) { byte == b'-' } else { matches!(byte, b'0'..=b'9' | b'a'..=b'f') }
                 });
             formed.then(|| u128::from_str_radix(&text.replace('-', ""), 16).ok()).flatten()
         };

@@ -76,7 +76,8 @@ pub(super) async fn send(
     instance: &str,
     field_manager: &str,
 ) -> Result<String, WriteError> {
-    let (namespace, name) = (&object.key().namespace, &object.key().name);
+    let namespace = &object.key().namespace;
+    let name = &object.key().name;
     let (request, form, body) = match write {
         Write::Status(stored, status) => {
             let kind = KINDS.iter().find(|kind| kind.name == object.kind()).ok_or(WriteError::Gone)?;

@@ -49,7 +49,9 @@ impl<'a> Driver<'a> {
     pub(super) fn new(writer: &'a Writer, limits: Limits) -> Driver<'a> {
         let mut connections = writer.connections.clone();
         connections.reconnect();
-        let (queue, plan, requests) = (Queue::new(limits), Plan::default(), JoinSet::new());
+        let queue = Queue::new(limits);
+        let plan = Plan::default();
+        let requests = JoinSet::new();
         Driver { writer, connections, queue, plan, requests, rate: None, depth: 0 }
     }
 
@@ -69,7 +71,9 @@ impl<'a> Driver<'a> {
                 self.plan.confirm_fleets(Timestamp::now());
                 touched = self.plan.fleets.keys().cloned().collect();
             }
-            touched.into_iter().for_each(|fleet| self.check(&(fleet, Part::Status)));
+            for fleet in touched.into_iter() {
+                self.check(&(fleet, Part::Status));
+            }
             self.step(false, pending()).await;
         }
     }
@@ -78,11 +82,14 @@ impl<'a> Driver<'a> {
     pub(super) async fn parents(mut self) -> Infallible {
         let report = &self.writer.report;
         report.update(|report| report.track_dirty(WriteQueue::Parents));
-        let (mut changes, mut seen, mut wake_at_us) = (report.subscribe(), 0, 0);
+        let mut changes = report.subscribe();
+        let mut seen = 0;
+        let mut wake_at_us = 0;
         loop {
             let has_more = self.check_dirty(WriteQueue::Parents);
             changes.mark_unchanged();
-            let (revision, now_us) = (report.read(|report| report.agent_revision()), report.now_us());
+            let revision = report.read(|report| report.agent_revision());
+            let now_us = report.now_us();
             if revision != seen && now_us >= wake_at_us {
                 seen = revision;
                 wake_at_us = now_us + self.queue.wake_waiting(now_us) * WAKE_PAUSE_US;
@@ -142,7 +149,9 @@ impl<'a> Driver<'a> {
     async fn step(&mut self, has_more: bool, wake: impl Future<Output = ()>) {
         let report = &self.writer.report;
         let due: Vec<_> = std::iter::from_fn(|| self.queue.due(report.now_us())).take(CHUNK).collect();
-        due.iter().for_each(|key| self.check(key));
+        for key in due.iter() {
+            self.check(key);
+        }
         for _ in 0..CHUNK {
             let may_send = self.requests.len() < MAX_IN_FLIGHT && self.writer.term.holds();
             let Some(key) = may_send.then(|| self.queue.pop_ready(report.now_us())).flatten() else { break };
@@ -167,7 +176,8 @@ impl<'a> Driver<'a> {
     /// Locks the report for one key at a time.
     fn action(&mut self, key: &Key) -> Action<Write> {
         let Writer { report, fleets, gateway_controller: controller, field_manager, .. } = self.writer;
-        let (now_us, time) = (report.now_us(), Timestamp::now());
+        let now_us = report.now_us();
+        let time = Timestamp::now();
         let awaited_us = self.queue.awaited_us(key, now_us);
         report.read(|report| {
             let snapshot = Snapshot { report, desired: fleets, controller, field_manager, now_us, time, awaited_us };
@@ -186,7 +196,8 @@ impl<'a> Driver<'a> {
 
     fn send(&mut self, key: Key, write: Write) {
         self.queue.sent(&key, self.writer.report.now_us());
-        let (client, instance) = (self.connections.client().clone(), Arc::clone(&self.writer.instance));
+        let client = self.connections.client().clone();
+        let instance = Arc::clone(&self.writer.instance);
         let field_manager = Arc::clone(&self.writer.field_manager);
         self.requests.spawn(async move {
             let request = AssertUnwindSafe(api::send(&client, &key.0, &write, &instance, &field_manager));
@@ -197,7 +208,8 @@ impl<'a> Driver<'a> {
     }
 
     fn handle_response(&mut self, (key, write, response): Completion) {
-        let (now_us, metrics) = (self.writer.report.now_us(), &self.writer.metrics);
+        let now_us = self.writer.report.now_us();
+        let metrics = &self.writer.metrics;
         let kind = if key.1 == Part::Events { "Event" } else { key.0.kind().as_str() };
         metrics.count(kind, response.as_ref().map_or_else(WriteError::as_str, |_| "written"));
         match (&write, &response) {

@@ -54,7 +54,8 @@ pub(super) fn merged(events: Vec<Event>) -> Vec<Event> {
 /// Returns the Event object to create. `instance` identifies this replica.
 pub(super) fn object(about: &ObjectId, stored: &Stored, event: &Event, instance: &str, now: Timestamp) -> Value {
     const MORE: &str = "... (see `scalwsctl why`)";
-    let (namespace, name) = (&about.key().namespace, &about.key().name);
+    let namespace = &about.key().namespace;
+    let name = &about.key().name;
     let short = name[..name.floor_char_boundary(NAME_BYTES)].trim_end_matches(['.', '-']);
     let mut note = event.message.clone();
     if note.len() > NOTE_BYTES {

@@ -82,7 +82,8 @@ impl Plan {
         statuses: Vec<(FleetName, ProxyFleetStatus)>,
         time: Timestamp,
     ) -> Vec<ObjectId> {
-        let (mut before, mut changed) = (std::mem::take(&mut self.fleets), Vec::new());
+        let mut before = std::mem::take(&mut self.fleets);
+        let mut changed = Vec::new();
         for (fleet, mut status) in statuses {
             let fleet = ObjectId::new(ObjectKind::ProxyFleet, NamespacedName::new(&fleet.namespace, &fleet.name));
             let old = before.remove(&fleet);
@@ -147,9 +148,14 @@ impl Plan {
         }
         let stored = self.ahead.get(object).unwrap_or(&target.stored);
         let current: Value = serde_json::from_str(&stored.status).ok()?;
-        let (report, now) = (snapshot.report, format!("{:.0}", snapshot.time));
-        let (draft, mut otherwise) = (report.objects().drafts().get(object), Action::Nothing);
-        let patch = match target.stored.object.as_deref().filter(|_| target.is_translated)? {
+        let report = snapshot.report;
+        let now = format!("{:.0}", snapshot.time);
+        let draft = report.objects().drafts().get(object);
+        let mut otherwise = Action::Nothing;
+        if !target.is_translated {
+            return None;
+        }
+        let patch = match target.stored.object.as_deref()? {
             Object::Ingress(_) => {
                 let ownership = match (draft.map(|draft| draft.served), report.addresses_of(object)) {
                     (None, _) => Ownership::Foreign,

@@ -149,7 +149,8 @@ impl Queue {
     /// Schedules a key according to the result of its check.
     pub(super) fn schedule<T>(&mut self, key: &Key, action: &Action<T>, now: u64) {
         let entry = self.entries.entry(key.clone()).or_default();
-        let (namespace, is_stale) = (&key.0.key().namespace, matches!(action, Action::Write(_)));
+        let namespace = &key.0.key().namespace;
+        let is_stale = matches!(action, Action::Write(_));
         match entry.slot {
             Slot::InFlight => return,
             Slot::Ready(_) if is_stale => return,
@@ -244,7 +245,8 @@ impl Queue {
     /// Records a success and returns how long the key was stale. The caller must reschedule it.
     pub(super) fn written(&mut self, key: &Key, now: u64) -> u64 {
         let Some(entry) = self.entries.get_mut(key) else { return 0 };
-        (entry.slot, entry.failures) = (Slot::Checking, 0);
+        entry.slot = Slot::Checking;
+        entry.failures = 0;
         let since = entry.stale_since.take();
         self.depth -= usize::from(since.is_some());
         now - since.unwrap_or(now)
@@ -254,7 +256,8 @@ impl Queue {
     pub(super) fn failed(&mut self, key: &Key, now: u64) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         entry.retry_at = now + (SECOND << entry.failures.min(20)).min(self.limits.longest_retry_us);
-        (entry.slot, entry.failures) = (Slot::Checking, entry.failures.saturating_add(1));
+        entry.slot = Slot::Checking;
+        entry.failures = entry.failures.saturating_add(1);
     }
 
     /// Blocks all writes until the given time.

@@ -26,7 +26,8 @@ pub(crate) fn register(registry: &mut Registry) -> Counter {
 /// Saves the counts, and the status document if `path` is set, whenever the report changes.
 pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, saved_counts: SavedCounts, failures: Counter) {
     let mut changed = status.report.subscribe();
-    let (mut objects, mut written) = (None, None);
+    let mut objects = None;
+    let mut written = None;
     let mut next = Instant::now();
     loop {
         let revision = *changed.borrow_and_update();
@@ -48,7 +49,8 @@ pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, saved_counts:
             && next <= Instant::now()
         {
             let begun = Instant::now();
-            let (status, path) = (status.clone(), path.clone());
+            let status = status.clone();
+            let path = path.clone();
             match tokio::task::spawn_blocking(move || write(&status, &path)).await {
                 Ok(Ok(())) => written = Some(revision),
                 Ok(Err(error)) => {

@@ -53,8 +53,8 @@ impl Registry {
         help: &str,
         metric: M,
     ) -> M {
-        let (kind, labels) =
-            (metric.metric_type().as_str().to_owned(), labels.iter().map(ToString::to_string).collect());
+        let kind = metric.metric_type().as_str().to_owned();
+        let labels = labels.iter().map(ToString::to_string).collect();
         self.rows.push(Row { name: name.to_owned(), kind, labels, help: help.to_owned() });
         self.inner.register(name, help, metric.clone());
         metric

@@ -29,10 +29,11 @@ pub(crate) async fn publish(
     ca: Arc<ArcSwap<Ca>>,
     term: Arc<Term>,
 ) {
-    let (api, mut reported) = (Api::all(client), None);
+    let api = Api::all(client);
+    let mut reported = None;
     loop {
-        let pem = bundle.borrow().clone();
-        let Some(pem) = pem.filter(|_| term.holds()) else {
+        let pem = if term.holds() { bundle.borrow().clone() } else { None };
+        let Some(pem) = pem else {
             tokio::time::sleep(FOLLOWER_INTERVAL).await;
             continue;
         };

@@ -84,12 +84,14 @@ impl Server {
         listener: std::net::TcpListener,
         mut certificate: Certificate,
     ) -> std::io::Result<Infallible> {
-        let (listener, mut pool) = (TcpListener::from_std(listener)?, Pool::new(MAX_CONNECTIONS));
+        let listener = TcpListener::from_std(listener)?;
+        let mut pool = Pool::new(MAX_CONNECTIONS);
         loop {
             let accepted = listener.accept().await.map_err(anyhow::Error::from);
             match accepted.and_then(|new| Ok((new, certificate.config(self.ca.load_full(), SystemTime::now())?))) {
                 Ok(((tcp, address), config)) => {
-                    let (slot, server) = (pool.admit(address.ip()).await, Arc::clone(&self));
+                    let slot = pool.admit(address.ip()).await;
+                    let server = Arc::clone(&self);
                     tokio::spawn(async move { slot.unless_evicted(server.serve(tcp, config.into())).await });
                 }
                 Err(error) => {
@@ -135,21 +137,23 @@ impl Server {
 
     async fn review(&self, body: Incoming, is_authenticated: bool) -> Result<String, StatusCode> {
         // Chunks are copied, because a list of tiny ones would take many times the limit.
-        let (mut body, mut bytes) = (Limited::new(body, REQUEST_BYTES_MAX), Vec::new());
+        let mut body = Limited::new(body, REQUEST_BYTES_MAX);
+        let mut bytes = Vec::new();
         let read = async {
             while let Some(frame) = body.frame().await {
-                let frame = frame.map_err(|error| match error.is::<LengthLimitError>() {
-                    true => StatusCode::PAYLOAD_TOO_LARGE,
-                    false => StatusCode::BAD_REQUEST,
+                let frame = frame.map_err(|error| {
+                    if error.is::<LengthLimitError>() { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST }
                 })?;
                 bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
             }
             Ok::<(), StatusCode>(())
         };
         timeout(TIMEOUT, read).await.map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
-        let (began, declared) = (Instant::now(), Arc::clone(&self.declared.borrow()));
+        let began = Instant::now();
+        let declared = Arc::clone(&self.declared.borrow());
         let (mut response, references) = review(&declared.ingress_classes, &bytes).ok_or(StatusCode::BAD_REQUEST)?;
-        if let Some(references) = references.filter(|_| is_authenticated)
+        if is_authenticated
+            && let Some(references) = references
             && let Some(lookup) = self.look_up(references).await
         {
             response.complete(lookup);

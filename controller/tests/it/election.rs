@@ -455,7 +455,9 @@ fn three_in_agreement() -> (Simulation, usize, [usize; 2]) {
 }
 
 fn suspect(simulation: &mut Simulation, followers: [usize; 2], evidence: Option<Evidence>) {
-    followers.into_iter().for_each(|follower| simulation.step(follower, Input::Evidence(evidence)));
+    for follower in followers.into_iter() {
+        simulation.step(follower, Input::Evidence(evidence));
+    }
 }
 
 #[test]

@@ -116,7 +116,8 @@ impl Ord for OrderParts<'_> {
     /// `Less` comes first.
     fn cmp(&self, other: &OrderParts<'_>) -> Ordering {
         for i in 0..self.rank.len().max(other.rank.len()) {
-            let (ours, theirs) = (self.rank.get(i).unwrap_or(&0), other.rank.get(i).unwrap_or(&0));
+            let ours = self.rank.get(i).unwrap_or(&0);
+            let theirs = other.rank.get(i).unwrap_or(&0);
             match theirs.cmp(ours) {
                 Ordering::Equal => {}
                 order => return order,

@@ -118,14 +118,17 @@ fn outcomes(chunk: &str, line: usize, file_len: usize) -> Vec<Outcome> {
 /// always a marker, even inside a scalar (section 9.1.2).
 fn chunks(text: &str) -> Vec<(usize, &str)> {
     let mut out = Vec::new();
-    let (mut start, mut start_line, mut offset) = (0, 1, 0);
+    let mut start = 0;
+    let mut start_line = 1;
+    let mut offset = 0;
     for (index, line) in text.split_inclusive('\n').enumerate() {
         let marker = strip_bom(line)
             .strip_prefix("---")
             .is_some_and(|rest| rest.is_empty() || rest.starts_with([' ', '\t', '\r', '\n']));
         if marker && offset > start {
             out.push((start_line, strip_bom(&text[start..offset])));
-            (start, start_line) = (offset, index + 1);
+            start = offset;
+            start_line = index + 1;
         }
         offset += line.len();
     }
@@ -161,7 +164,7 @@ fn decode(value: Value) -> Outcome {
     match Object::from_value(value) {
         Ok(object) => Outcome::Object(Arc::new(object)),
         Err(DecodeError::UnknownKind { api_version, .. }) if !kind.is_empty() => {
-            let expected = object.filter(|_| api_version.starts_with(GATEWAY_API));
+            let expected = if api_version.starts_with(GATEWAY_API) { object } else { None };
             Outcome::Ignored { kind, expected }
         }
         Err(error) => Outcome::Refused { object, message: error.to_string() },

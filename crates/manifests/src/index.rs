@@ -185,7 +185,7 @@ impl Index {
 
     /// Returns the signature that a file was stored with, or `None` if the file is unknown or deleted.
     pub(crate) fn signature(&self, path: &FilePath) -> Option<&Option<NonZeroU64>> {
-        self.files.get(path).filter(|_| !self.gone.contains(path)).map(|state| &state.signature)
+        if !self.gone.contains(path) { self.files.get(path).map(|state| &state.signature) } else { None }
     }
 
     /// Replaces the set of directories that cannot be listed.

@@ -182,9 +182,10 @@ impl Watcher {
         let Some(directory) = directory else { return };
         let Some(name) = name else {
             if flags.intersects(ReadFlags::DELETE_SELF | ReadFlags::MOVE_SELF | ReadFlags::UNMOUNT) {
-                events.push(match directory.as_os_str().is_empty() {
-                    true => Event::Rescan,
-                    false => Event::DirectoryRemoved(directory.clone()),
+                events.push(if directory.as_os_str().is_empty() {
+                    Event::Rescan
+                } else {
+                    Event::DirectoryRemoved(directory.clone())
                 });
             }
             return;

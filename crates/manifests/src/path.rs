@@ -42,7 +42,8 @@ impl Hash for FilePath {
 
 impl Ord for FilePath {
     fn cmp(&self, other: &FilePath) -> Ordering {
-        let (ours, theirs) = (self.bytes(), other.bytes());
+        let ours = self.bytes();
+        let theirs = other.bytes();
         // The separator sorts before every other byte.
         let rank = |byte: &u8| if *byte == b'/' { 0 } else { *byte };
         match ours.iter().zip(theirs).find(|(a, b)| a != b) {

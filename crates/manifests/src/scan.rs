@@ -72,7 +72,7 @@ pub(crate) type Parsed = (Content, Option<NonZeroU64>);
 pub(crate) fn parse_file(root: &Path, path: &Path) -> Option<Parsed> {
     match read_file(root, path) {
         Ok((bytes, signature)) => {
-            let stable = signature.digest().filter(|_| !signature.is_racy(SystemTime::now()));
+            let stable = if !signature.is_racy(SystemTime::now()) { signature.digest() } else { None };
             Some((Content::Documents(documents(&bytes)), stable))
         }
         Err(ReadError::Gone) => None,

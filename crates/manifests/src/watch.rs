@@ -233,11 +233,10 @@ impl Directory {
         self.settling = None;
         let walk = self.walk(Path::new(""));
         if walk.missing != self.missing {
-            match walk.missing {
-                true => {
-                    tracing::warn!(directory = %display_path(&self.root), "manifest directory is missing; keeping the current objects")
-                }
-                false => tracing::info!(directory = %display_path(&self.root), "manifest directory is available again"),
+            if walk.missing {
+                tracing::warn!(directory = %display_path(&self.root), "manifest directory is missing; keeping the current objects")
+            } else {
+                tracing::info!(directory = %display_path(&self.root), "manifest directory is available again")
             }
         }
         self.missing = walk.missing;

@@ -21,7 +21,8 @@ impl Queue {
     /// Spawns the export task on the current Tokio runtime. It calls `failed` with the size of each batch that it drops.
     pub fn spawn(settings: Settings, failed: impl Fn(usize) + Send + 'static) -> Queue {
         let (sender, mut receiver) = mpsc::channel(settings.queue_size);
-        let (size, delay) = (settings.batch_size, settings.batch_delay);
+        let size = settings.batch_size;
+        let delay = settings.batch_delay;
         let mut exporter = Exporter::new(settings);
         tokio::spawn(async move {
             while let Some(first) = receiver.recv().await {

@@ -16,7 +16,8 @@ pub struct Sampler {
 impl Sampler {
     /// Returns whether to record a span of a trace. `parent` is the sampled flag of its parent, if it has one.
     pub fn samples(self, trace_id: u128, parent: Option<bool>) -> bool {
-        parent.filter(|_| self.parent_based).unwrap_or_else(|| {
+        let inherited = if self.parent_based { parent } else { None };
+        inherited.unwrap_or_else(|| {
             let result =
                 TraceIdRatioBased(self.ratio).should_sample(None, trace_id.into(), "", &SpanKind::Internal, &[], &[]);
             result.decision == SamplingDecision::RecordAndSample

@@ -112,7 +112,9 @@ impl Settings {
             bail!("{} holds a key; expected the path of a PEM file", key.name);
         }
         let file = ca.as_ref().or(identity.as_ref().map(|(certificate, _)| certificate));
-        if let Some(file) = file.filter(|_| endpoint.scheme_str() == Some("http")) {
+        if endpoint.scheme_str() == Some("http")
+            && let Some(file) = file
+        {
             bail!(file.invalid(format!("certificates need an https:// URL in {}", url.name)));
         }
         let milliseconds = |variable, default| number(variable, default).map(|ms| Duration::from_millis(ms as u64));

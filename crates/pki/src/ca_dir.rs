@@ -77,7 +77,8 @@ pub fn create(directory: &Path, name: &str, now: SystemTime, lifetime: Duration)
     DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(|cause| io(directory, cause))?;
     let generated =
         Ca::generate(name, now, lifetime).map_err(|cause| CaDirError::Ca { path: directory.to_owned(), cause })?;
-    let (certificate, key) = (directory.join(CERTIFICATE), directory.join(KEY));
+    let certificate = directory.join(CERTIFICATE);
+    let key = directory.join(KEY);
     write_new(&certificate, generated.certificate_pem.as_bytes()).map_err(|cause| io(&certificate, cause))?;
     write_new(&key, generated.key_pem.as_bytes()).map_err(|cause| {
         // Remove the certificate that was just written.

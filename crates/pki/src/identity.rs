@@ -99,7 +99,8 @@ impl AgentIdentity {
         };
         let attribute =
             |oid| certificate.subject().iter_by_oid(oid).find_map(|value| value.as_str().ok()).unwrap_or_default();
-        let (name, description) = (OID_X509_NAME, OID_X509_DESCRIPTION);
+        let name = OID_X509_NAME;
+        let description = OID_X509_DESCRIPTION;
         Ok(AgentIdentity::new(identity.fleet, attribute(&name), &identity.uid)?.of_workload(attribute(&description)))
     }
 }

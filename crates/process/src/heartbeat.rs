@@ -73,7 +73,8 @@ impl Monitor {
     }
 
     fn last_heartbeat(&mut self) -> Option<bool> {
-        let (mut bytes, mut last) = ([0; 256], None);
+        let mut bytes = [0; 256];
+        let mut last = None;
         while let Ok(len @ 1..) = self.socket.read(&mut bytes) {
             last = Some(bytes[len - 1] != 0);
         }

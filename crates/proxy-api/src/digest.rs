@@ -152,7 +152,7 @@ impl Place {
     /// Creates a range, or returns `None` if a value is too large.
     pub fn new(offset: u64, len: usize) -> Option<Place> {
         let len = u64::try_from(len).ok().filter(|len| *len < 1 << Place::LEN_BITS)?;
-        (offset < 1 << (u64::BITS - Place::LEN_BITS)).then_some(Place(offset << Place::LEN_BITS | len))
+        (offset < 1 << (u64::BITS - Place::LEN_BITS)).then_some(Place((offset << Place::LEN_BITS) | len))
     }
 
     /// Returns the offset of the first byte.

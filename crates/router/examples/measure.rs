@@ -54,7 +54,8 @@ fn measure(title: &str, count: usize, domain: impl Fn(usize) -> String, make: im
     let start = Instant::now();
     let router: Router<usize, ()> = Router::default().update((0..count).map(|n| Change::Fragment(make(n, &domain(n)))));
     let built = start.elapsed();
-    let (mut changed, mut found) = (Vec::new(), Vec::new());
+    let mut changed = Vec::new();
+    let mut found = Vec::new();
     let mut next = router.clone();
     for i in 0..501 {
         let n = i * 7919 % count;
@@ -62,7 +63,9 @@ fn measure(title: &str, count: usize, domain: impl Fn(usize) -> String, make: im
         let start = Instant::now();
         next = next.update([Change::Fragment(new)]);
         changed.push(start.elapsed());
-        let (name, path, headers) = (domain(n), format!("/svc-{n}/v1/x"), HeaderMap::new());
+        let name = domain(n);
+        let path = format!("/svc-{n}/v1/x");
+        let headers = HeaderMap::new();
         let start = Instant::now();
         let table = next.find_host(ListenerName::tcp(443), &name).expect("the host");
         let hit = table.route("GET", &path, &headers, None, &Default::default()).expect("plain").expect("a route");

@@ -10,7 +10,10 @@ pub fn allowed_origin(cors: &Cors, headers: &HeaderMap) -> Option<HeaderValue> {
         return Some(HeaderValue::from_static("*"));
     }
     let mut lines = headers.get_all(ORIGIN).iter();
-    let origin = lines.next().filter(|_| lines.next().is_none())?;
+    let origin = lines.next()?;
+    if lines.next().is_some() {
+        return None;
+    }
     let text = origin.to_str().ok()?;
     let covers = if cors.gateway_api { covers_greedily } else { covers };
     cors.origins.iter().any(|allowed| covers(allowed, text)).then(|| origin.clone())
@@ -49,9 +52,9 @@ fn covers_greedily(allowed: &str, origin: &str) -> bool {
 /// Splits an origin into scheme, host and port (RFC 6454 section 4).
 fn split(origin: &str) -> Option<(&str, &str, u16)> {
     let (scheme, authority) = origin.split_once("://")?;
-    match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-        Some((host, port)) => Some((scheme, host, port.parse().ok()?)),
-        None => Some((scheme, authority, if scheme == "https" { 443 } else { 80 })),
+    match authority.rsplit_once(':') {
+        Some((host, port)) if !authority.ends_with(']') => Some((scheme, host, port.parse().ok()?)),
+        _ => Some((scheme, authority, if scheme == "https" { 443 } else { 80 })),
     }
 }
 

@@ -43,7 +43,7 @@ impl TrustedProxies {
 
     /// Returns the header that lists client addresses, if `peer` is trusted.
     pub fn address_header(&self, peer: IpAddr) -> Option<&HeaderName> {
-        self.header.as_ref().filter(|_| self.proxies.contains(peer))
+        if self.proxies.contains(peer) { self.header.as_ref() } else { None }
     }
 
     /// Returns whether `peer` is also trusted for the scheme, host and port.

@@ -14,7 +14,8 @@ pub struct Networks {
 impl Networks {
     /// Builds the set.
     pub fn new(networks: &[Network]) -> Networks {
-        let (mut v4, mut v6) = (Vec::new(), Vec::new());
+        let mut v4 = Vec::new();
+        let mut v6 = Vec::new();
         for network in networks {
             match network.addresses().into_inner() {
                 (IpAddr::V4(first), IpAddr::V4(last)) => v4.push((first.to_bits(), last.to_bits())),

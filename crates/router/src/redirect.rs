@@ -8,7 +8,8 @@ use crate::rewrite::replace_prefix;
 /// Returns the location for a [`config::ToHttps`] redirect. Port 443 is omitted.
 pub fn to_https(at: &RequestInfo<'_>, port: u16, trim_slash: bool) -> String {
     let trimmed = at.target.strip_suffix('/').filter(|rest| trim_slash && !rest.is_empty() && !rest.contains('?'));
-    let (host, path) = (at.host, trimmed.unwrap_or(at.target));
+    let host = at.host;
+    let path = trimmed.unwrap_or(at.target);
     if port == 443 { format!("https://{host}{path}") } else { format!("https://{host}:{port}{path}") }
 }
 

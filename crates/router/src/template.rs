@@ -74,7 +74,8 @@ impl<'a> RequestInfo<'a> {
 
     /// Expands a URL template. Request data in the target cannot change the origin.
     pub fn url(&self, url: &UrlTemplate) -> String {
-        let (origin, target) = (self.text(&url.origin), self.in_url(&url.target, false));
+        let origin = self.text(&url.origin);
+        let target = self.in_url(&url.target, false);
         if origin.is_empty() {
             // `//name` would be another server (RFC 3986 section 4.2).
             return format!("/{}", target.trim_start_matches('/'));

@@ -54,7 +54,9 @@ async fn main() {
         .iter()
         .map(|host| host.route("GET", "/", &headers, None, &router::MatchBudget::default()).unwrap().unwrap());
     let all: Vec<&FragmentSeries> = found.map(|found| &found.fragment.payload().series).collect();
-    all.iter().for_each(|series| record(metrics, series));
+    for series in all.iter() {
+        record(metrics, series);
+    }
 
     println!("CPU time of one thread; medians of {rounds} rounds.\n\n| quantity | measured |\n|---|--:|");
     for (case, routes) in [("one route", &all[..1]), ("all routes in turn", &all[..])] {

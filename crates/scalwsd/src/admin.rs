@@ -235,7 +235,7 @@ impl FromRequestParts<Admin> for SetName {
 fn decode(segment: &str) -> Option<String> {
     let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
     let valid = !segment.contains('/') && segment.split('%').skip(1).all(is_escape);
-    percent_decode_str(segment).decode_utf8().ok().filter(|_| valid).map(String::from)
+    if valid { percent_decode_str(segment).decode_utf8().ok().map(String::from) } else { None }
 }
 
 #[cfg(test)]

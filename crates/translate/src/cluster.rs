@@ -156,10 +156,10 @@ impl ClusterState {
                 self.default_classes.insert(class.metadata.name().to_owned());
             }
             Object::Gateway(class) if class.kind() == ObjectKind::GatewayClass => {
-                drop(self.gateway_classes.insert(object.id()))
+                self.gateway_classes.insert(object.id());
             }
             Object::Gateway(gateway) if gateway.kind() == ObjectKind::Gateway => {
-                drop(self.gateways.insert(object.id()))
+                self.gateways.insert(object.id());
             }
             Object::Gateway(policy) if policy.kind().is_policy() => {
                 self.policies.or_default(&object.key().namespace).insert(object.id(), ());
@@ -189,7 +189,9 @@ impl ClusterState {
         if kind == ObjectKind::ReferenceGrant {
             let id = ObjectId::new(kind, key.clone());
             let pairs = self.gateway_object(&id).map(grant_pairs).unwrap_or_default();
-            pairs.iter().for_each(|pair| self.grants.remove_nested(pair, &id));
+            for pair in pairs.iter() {
+                self.grants.remove_nested(pair, &id);
+            }
         }
         if kind == ObjectKind::EndpointSlice
             && let Some(service) = self.slice(key).and_then(EndpointSlice::service)

@@ -204,7 +204,9 @@ fn claim_all(cluster: &ClusterState, stages: &mut Stages) {
         let claims = Registration::new(parsed, ingress.tls.as_deref());
         for (host, (claim, request)) in claims.hosts {
             stages.claims.add_host(&host, &claim);
-            request.iter().for_each(|request| stages.requests.add(&host, &claim.claimant, request));
+            for request in request.iter() {
+                stages.requests.add(&host, &claim.claimant, request);
+            }
         }
         for (host, user) in claims.auth_users {
             stages.auth_users.or_default(&host).insert(user, ());
@@ -342,11 +344,9 @@ fn gateway_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mu
         let Some(draft) = View::new(cluster, stages, &Unit::parent_status(id.clone())).parent_draft(&id) else {
             continue;
         };
-        if let Some(set) = stages
-            .gateway
-            .parents
-            .get(&id)
-            .filter(|_| id.kind() == ObjectKind::ListenerSet && draft.served != Served::Refused)
+        if id.kind() == ObjectKind::ListenerSet
+            && draft.served != Served::Refused
+            && let Some(set) = stages.gateway.parents.get(&id)
         {
             stages.gateway.attached_sets.or_default(&set.gateway_id()).insert(id.clone());
         }

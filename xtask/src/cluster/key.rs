@@ -59,7 +59,9 @@ impl BuildInputs {
         };
         part(self.go.as_bytes());
         self.arguments.iter().for_each(|argument| part(argument.as_bytes()));
-        ENVIRONMENT.iter().for_each(|(name, value)| part(format!("{name}={value}").as_bytes()));
+        for (name, value) in ENVIRONMENT.iter() {
+            part(format!("{name}={value}").as_bytes());
+        }
         self.programs.iter().for_each(|program| part(format!("{} {}", program.path, program.package).as_bytes()));
         for (path, bytes) in &self.files {
             part(path.to_string_lossy().as_bytes());

@@ -85,7 +85,8 @@ pub(super) const FLAGS: [&str; 5] =
 /// as v1.37.2.
 pub(super) fn arguments(kubernetes: &str) -> Vec<String> {
     let mut numbers = kubernetes.trim_start_matches('v').split('.');
-    let (major, minor) = (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default());
+    let major = numbers.next().unwrap_or_default();
+    let minor = numbers.next().unwrap_or_default();
     let values = [
         ("gitVersion", kubernetes),
         ("gitMajor", major),
@@ -96,7 +97,9 @@ pub(super) fn arguments(kubernetes: &str) -> Vec<String> {
     ];
     let mut linker = String::from("-s -w");
     for package in ["k8s.io/component-base/version", "k8s.io/client-go/pkg/version"] {
-        values.iter().for_each(|(name, value)| linker += &format!(" -X {package}.{name}={value}"));
+        for (name, value) in values.iter() {
+            linker += &format!(" -X {package}.{name}={value}");
+        }
     }
     FLAGS.into_iter().map(str::to_owned).chain([linker]).collect()
 }

@@ -174,7 +174,8 @@ fn test(options: &Options, cluster: &Cluster, suite: &Path, output: &Path) -> Re
     command.args(flags(options, &report)?).stdout(Stdio::piped());
     eprintln!("starting the suite and its backends");
     let mut child = command.spawn().context("starting the suite")?;
-    let (mut passed, mut failed) = (0, Vec::new());
+    let mut passed = 0;
+    let mut failed = Vec::new();
     for line in BufReader::new(child.stdout.take().context("the suite has no output")?).split(b'\n') {
         let line = String::from_utf8_lossy(&line?).into_owned();
         writeln!(log, "{}", line.trim_start_matches('\u{16}'))?;

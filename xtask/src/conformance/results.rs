@@ -10,7 +10,9 @@ pub(super) fn outcome(line: &str) -> Option<(&str, &str, &str)> {
 
 /// Formats the counts and the unsupported features of each profile in a ConformanceReport.
 pub(super) fn summary(report: &str) -> String {
-    let (mut summary, mut profile, mut list) = (String::new(), String::new(), "");
+    let mut summary = String::new();
+    let mut profile = String::new();
+    let mut list = "";
     // Keys are sorted, so a profile's name follows its results.
     for line in report.lines().skip_while(|line| *line != "profiles:") {
         let entry = line.trim_start_matches([' ', '-']);

@@ -36,7 +36,8 @@ pub(super) fn stage(built: &Path, context: &Path) -> Result<Contents> {
         strip.arg(program).arg(std::path::absolute(built)?.join(name));
         command::output(strip)?;
     }
-    let (packages, crates) = (system::copy(&programs, &base)?, crates::linked()?);
+    let packages = system::copy(&programs, &base)?;
+    let crates = crates::linked()?;
     files::copy(&repository::root().join("LICENSE"), &context.join(LICENSE))?;
     files::write(&context.join(THIRD_PARTY_LICENSES), &crates::licenses(&crates)?)?;
 

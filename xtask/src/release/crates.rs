@@ -42,11 +42,13 @@ pub(super) fn linked() -> Result<Crates> {
 
 /// Parses lines of the form `DEPTH|NAME vVERSION [(PATH)]|LICENSE|`.
 fn parse_tree(tree: &str) -> Result<Crates> {
-    let (mut crates, mut ancestors) = (Crates::new(), Vec::<String>::new());
+    let mut crates = Crates::new();
+    let mut ancestors = Vec::<String>::new();
     for line in tree.lines().filter(|line| !line.is_empty()) {
         let parse = || {
             let mut fields = line.split('|');
-            let (depth, mut package) = (fields.next()?.parse().ok()?, fields.next()?.split(' '));
+            let depth = fields.next()?.parse().ok()?;
+            let mut package = fields.next()?.split(' ');
             Some((depth, package.next()?, package.next()?.strip_prefix('v')?, fields.next()?))
         };
         let (depth, name, version, license) = parse().with_context(|| format!("cargo tree printed {line:?}"))?;
@@ -80,7 +82,9 @@ pub(super) fn licenses(crates: &Crates) -> Result<String> {
         if texts.is_empty() {
             texts.push("These packages contain no license file. See https://spdx.org/licenses/.".to_owned());
         }
-        texts.into_iter().for_each(|text| users.entry(text).or_default().push(format!("{name} {version} ({license})")));
+        for text in texts.into_iter() {
+            users.entry(text).or_default().push(format!("{name} {version} ({license})"));
+        }
     }
     let rule = "=".repeat(80);
     let sections = users.iter().map(|(text, users)| format!("{rule}\n{}\n{rule}\n{text}\n", users.join("\n")));

@@ -130,7 +130,8 @@ impl Builder {
             format!("--build-arg=VERSION={VERSION}"),
             format!("--build-arg=REVISION={}", self.commit.revision()),
         ];
-        let (layout, key) = (self.directory.join(image.target), format!("{} {arguments:?}", self.inputs));
+        let layout = self.directory.join(image.target);
+        let key = format!("{} {arguments:?}", self.inputs);
         if fs::read_to_string(layout.join("key")).is_ok_and(|cached| cached == key) {
             return Ok(layout);
         }

@@ -10,14 +10,16 @@ const RUST: &str = "rust-std";
 
 /// Returns the SBOM. `digests` are those of [`IMAGES`], in order.
 pub(super) fn document(contents: &Contents, revision: &str, registry: &str, digests: &[String]) -> Value {
-    let (mut components, mut dependencies) = (Vec::new(), Vec::new());
+    let mut components = Vec::new();
+    let mut dependencies = Vec::new();
     let mut add = |component: Value, uses: Vec<String>| {
         dependencies.push(json!({ "ref": component["bom-ref"], "dependsOn": uses }));
         components.push(component);
     };
     for (image, digest) in IMAGES.iter().zip(digests) {
         let mut container = component("container", image.name, image.name, VERSION);
-        let (name, escaped) = (image.name, digest.replace(':', "%3A"));
+        let name = image.name;
+        let escaped = digest.replace(':', "%3A");
         container["purl"] = format!("pkg:oci/{name}@{escaped}?repository_url={registry}/{name}&tag={VERSION}").into();
         let programs = image.crates.iter().map(|name| format!("{name}@{VERSION}"));
         let packages = contents.packages.iter().map(|package| package.purl.clone());

@@ -55,7 +55,8 @@ fn owner(library: &str) -> Result<String> {
 fn record(package: &str, root: &Path) -> Result<Package> {
     let status = command::output(program_at_root("dpkg-query", ["--status", package]))?;
     let field = |key: &str| status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
-    let (name, version) = (field("Package: "), field("Version: "));
+    let name = field("Package: ");
+    let version = field("Version: ");
     // Older versions load their DNS resolver from a plugin, which `ldd` does not list.
     let resolves = name != "libc6" || command::works("dpkg", &["--compare-versions", version, "ge", "2.34"]);
     ensure!(resolves, "glibc {version} is too old for the images; build them with 2.34 or later");
@@ -65,7 +66,9 @@ fn record(package: &str, root: &Path) -> Result<Package> {
 
     let os = fs::read_to_string("/etc/os-release")?;
     let os = |key: &str| os.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default().trim_matches('"');
-    let (vendor, escaped, architecture) = (os("ID="), version.replace('+', "%2B"), field("Architecture: "));
+    let vendor = os("ID=");
+    let escaped = version.replace('+', "%2B");
+    let architecture = field("Architecture: ");
     let purl = format!("pkg:deb/{vendor}/{name}@{escaped}?arch={architecture}&distro={vendor}-{}", os("VERSION_ID="));
     Ok(Package { name: name.to_owned(), version: version.to_owned(), purl })
 }

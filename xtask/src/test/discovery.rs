@@ -69,9 +69,10 @@ pub(crate) fn list(mut build: Command) -> Result<Vec<Test>> {
     let mut tests = Vec::new();
     for line in command::output(build)?.lines() {
         let message: Value = serde_json::from_str(line).context("failed to parse a message from cargo")?;
-        let Some(executable) = message["executable"].as_str().filter(|_| message["profile"]["test"] == true) else {
+        if message["profile"]["test"] != true {
             continue;
-        };
+        }
+        let Some(executable) = message["executable"].as_str() else { continue };
         let directory = PathBuf::from(message["manifest_path"].as_str().unwrap_or_default()).with_file_name("");
         let target = &message["target"];
         let target = if target["kind"][0] == "lib" { "lib" } else { target["name"].as_str().unwrap_or_default() };

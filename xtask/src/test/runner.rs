@@ -57,7 +57,8 @@ impl Runner<'_> {
     /// Fails if there is no test or a test fails. In CI, a test that could not run counts as failed.
     pub(crate) fn run(&self, tests: &[Test]) -> Result<()> {
         ensure!(!tests.is_empty(), "no test in this tier matches the filter");
-        let (start, finished) = (Instant::now(), AtomicUsize::new(0));
+        let start = Instant::now();
+        let finished = AtomicUsize::new(0);
         let run = |test: &&Test| {
             let start = Instant::now();
             let outcome = self.run_one(test).unwrap_or_else(|error| Outcome::Failed(format!("{error:#}")));
@@ -74,7 +75,9 @@ impl Runner<'_> {
         let mut results = command::parallel(self.jobs, &parallel, run);
         results.extend(serial.iter().map(run));
 
-        let (mut passed, mut failed, mut skipped) = (0, String::new(), String::new());
+        let mut passed = 0;
+        let mut failed = String::new();
+        let mut skipped = String::new();
         let mut causes = String::new();
         for (line, outcome) in results {
             match outcome {

@@ -192,7 +192,8 @@ fn graph(modules: &BTreeMap<Segments, Module>) -> Graph {
 
 /// Returns the shortest path from `start` back to itself, with `start` at both ends.
 fn shortest_cycle<'a>(graph: &'a Graph, start: &'a Segments) -> Option<Vec<&'a Segments>> {
-    let (mut queue, mut seen) = (VecDeque::from([vec![start]]), BTreeSet::new());
+    let mut queue = VecDeque::from([vec![start]]);
+    let mut seen = BTreeSet::new();
     while let Some(path) = queue.pop_front() {
         for next in graph.get(*path.last()?).into_iter().flat_map(BTreeMap::keys).filter(|next| seen.insert(*next)) {
             let path = [&path[..], &[next]].concat();

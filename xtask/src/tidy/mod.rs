@@ -97,7 +97,9 @@ pub(crate) fn run() -> Result<()> {
     problems.extend(parts::check(&workspace, &texts));
     problems.extend(cycles::check(&texts));
     problems.extend(version::mismatches()?.into_iter().map(|(file, fix)| Problem::new(file, 0, fix)));
-    problems.iter().for_each(|problem| eprintln!("{problem}"));
+    for problem in problems.iter() {
+        eprintln!("{problem}");
+    }
     if !problems.is_empty() {
         bail!("tidy: {} problems", problems.len());
     }

@@ -1,4 +1,4 @@
-//! Checks Rust files for a header, size, module name, and sleeping or ignored tests.
+//! Checks Rust files for a header, size, module name, compressed control flow, and sleeping or ignored tests.
 
 use super::{Problem, Text};
 
@@ -37,6 +37,11 @@ pub(super) fn check(file: &Text) -> Vec<Problem> {
         if line.trim_start().starts_with(&["#[", "ignore"].concat()) {
             problem(number, "tests must not be ignored; fix or delete it".to_owned());
         }
+        if index < tests_from
+            && let Some(rule) = compressed(line.trim_start())
+        {
+            problem(number, rule.to_owned());
+        }
         let sleeps = ["thread::", "time::"].iter().any(|path| line.contains(&format!("{path}sleep(")));
         if sleeps && index >= tests_from && !excused && !line.contains(SLEEP_REASON) {
             let fix = format!("wait for a stated condition with a limit, or give a reason with `{SLEEP_REASON} …`");
@@ -45,6 +50,16 @@ pub(super) fn check(file: &Text) -> Vec<Problem> {
         excused = false;
     }
     problems
+}
+
+/// Returns how to write a line of production code plainly. Clippy has no lints for these.
+fn compressed(line: &str) -> Option<&'static str> {
+    if line.contains(&[".filter(", "|_|"].concat()) {
+        return Some("this filter ignores its value; use `if`");
+    }
+    let (names, _) = line.strip_prefix("let (")?.split_once(") = (")?;
+    let binds_only_names = names.contains(',') && !names.contains(['(', '[', '{']);
+    (binds_only_names && line.ends_with(");")).then_some("bind each value in its own `let`")
 }
 
 /// The number of lines before the tests of a file; 0 for a file that is a test as a whole.
@@ -77,6 +92,21 @@ mod tests {
     #[test]
     fn a_file_with_a_header_passes() {
         assert_eq!(rules("crates/config/src/name.rs", "//! Names.\n\nfn f() {}\n"), []);
+    }
+
+    #[test]
+    fn compressed_control_flow_is_rejected_in_production_code() {
+        for (line, is_plain) in [
+            ("let a = b.filter(|_| c);", false),
+            ("let (a, mut b) = (c, d());", false),
+            ("let a = b.filter(|it| it.c);", true),
+            ("let (a, b) = pair();", true),
+            ("let (Some(a), Some(b)) = (c, d) else { return };", true),
+        ] {
+            let text = format!("//! Names.\n{line}\n");
+            assert_eq!(rules("crates/config/src/name.rs", &text).is_empty(), is_plain, "{line}");
+            assert_eq!(rules("crates/config/tests/name.rs", &text), [], "{line}");
+        }
     }
 
     #[test]

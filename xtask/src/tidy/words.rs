@@ -79,7 +79,8 @@ fn find(file: &Text, folders: &[&Path]) -> Vec<Problem> {
 fn has_word(line: &str, word: &str) -> bool {
     let joins = |c: char| c.is_alphanumeric() || c == '_';
     line.match_indices(word).any(|(start, found)| {
-        let (before, after) = (&line[..start], &line[start + found.len()..]);
+        let before = &line[..start];
+        let after = &line[start + found.len()..];
         !before.chars().next_back().is_some_and(joins)
             && (word.ends_with('(') || !after.chars().next().is_some_and(joins))
     })

@@ -84,7 +84,8 @@ impl ConfigLane {
         if new {
             pending.tries.push(start.clone());
         }
-        let (commit, end) = (pending.head.commit, pending.end);
+        let commit = pending.head.commit;
+        let end = pending.end;
         self.truncate_to(end, out);
         if new {
             let mut lines = Vec::new();

@@ -35,7 +35,9 @@ impl ConfigLane {
     pub(super) fn append_settled(&mut self, records: &[Record], out: &mut Vec<Effect>) {
         self.truncate_to(self.settled, out);
         let mut lines = Vec::new();
-        records.iter().for_each(|record| record.encode_into(&mut lines));
+        for record in records.iter() {
+            record.encode_into(&mut lines);
+        }
         self.append(lines, out);
         self.settled = self.len;
     }
@@ -69,7 +71,9 @@ impl ConfigLane {
         match len {
             Some(len) => {
                 self.journal = journal;
-                (self.len, self.settled, self.live) = (len, len, len);
+                self.len = len;
+                self.settled = len;
+                self.live = len;
             }
             // There is no old journal to fall back to.
             None if self.journal.is_empty() => {

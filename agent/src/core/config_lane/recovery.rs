@@ -36,7 +36,7 @@ impl ConfigLane {
         };
         if !pending.dead.is_empty() {
             // The cause can also be an accepted resource, since a new process loads everything.
-            let kept = |key: &Key| self.accepted(key).filter(|_| !pending.changes.removes.contains(key));
+            let kept = |key: &Key| if pending.changes.removes.contains(key) { None } else { self.accepted(key) };
             let leaf = |key: &Key| pending.changes.puts.get(key).or_else(|| kept(key)).map(PackedResource::leaf);
             let blamed: Vec<Digest> = pending.dead.iter().filter_map(leaf).take(QUARANTINED).collect();
             self.quarantine(&blamed);

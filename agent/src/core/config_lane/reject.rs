@@ -39,7 +39,8 @@ impl ConfigLane {
         if std::mem::take(&mut self.quarantined_unwritten) {
             self.append_settled(&[Record::Quarantined { leaves: self.quarantined.clone() }], out);
         }
-        let (version, root) = (version_of(&pending.head), pending.head.root);
+        let version = version_of(&pending.head);
+        let root = pending.head.root;
         if pending.stream == self.stream {
             out.push(Effect::Report(Report::Refused { version, root, code, message, leaves, transient }));
         }

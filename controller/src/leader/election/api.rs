@@ -57,7 +57,8 @@ impl Lease {
     /// Creates a client with a `timeout` per request.
     pub fn new(client: Client, namespace: &str, name: &str, timeout: Duration) -> Lease {
         let api = Api::namespaced_with(client, namespace, &resource());
-        let (namespace, name) = (namespace.to_owned(), name.to_owned());
+        let namespace = namespace.to_owned();
+        let name = name.to_owned();
         Lease { api, namespace, name, timeout, last: None, failing: false, invalid_epoch: None }
     }
 
@@ -80,11 +81,10 @@ impl Lease {
         record: Record,
         over: Option<(String, String)>,
     ) -> Result<Observed, WriteFailed> {
-        let mut lease = self
-            .last
-            .clone()
-            .filter(|_| over.is_some())
-            .unwrap_or_else(|| Object::new(&self.name, &resource(), None).within(&self.namespace));
+        let mut lease = match &self.last {
+            Some(last) if over.is_some() => last.clone(),
+            _ => Object::new(&self.name, &resource(), None).within(&self.namespace),
+        };
         fill(&mut lease, &record, over.as_ref());
         let params = PostParams::default();
         let response = match over {
@@ -133,7 +133,8 @@ impl Lease {
 }
 
 fn observed(lease: &LeaseObject) -> Option<Observed> {
-    let (annotations, spec) = (lease.annotations(), lease.spec.clone().unwrap_or_default().known);
+    let annotations = lease.annotations();
+    let spec = lease.spec.clone().unwrap_or_default().known;
     let count = |field: Option<i32>| field.and_then(|n| u32::try_from(n).ok()).unwrap_or(0);
     let micros = |time: &Option<MicroTime>| time.as_ref().map_or(0, |time| time.0.as_microsecond());
     let record = Record {
@@ -153,12 +154,13 @@ fn fill(lease: &mut LeaseObject, record: &Record, over: Option<&(String, String)
     lease.annotations_mut().insert(ADDRESS.to_owned(), record.address.clone());
     // Without the UID, a PUT would recreate a deleted Lease.
     (lease.metadata.uid, lease.metadata.resource_version) = over.cloned().unzip();
-    let (spec, time) =
-        (&mut lease.spec.get_or_insert_default().known, |us| Timestamp::from_microsecond(us).ok().map(MicroTime));
+    let spec = &mut lease.spec.get_or_insert_default().known;
+    let time = |us| Timestamp::from_microsecond(us).ok().map(MicroTime);
     spec.holder_identity = Some(record.holder.clone()).filter(|holder| !holder.is_empty());
     spec.lease_duration_seconds = (record.lease_ms / 1_000).try_into().ok();
     spec.lease_transitions = Some(record.transitions.try_into().unwrap_or(i32::MAX));
-    (spec.acquire_time, spec.renew_time) = (time(record.acquired_us), time(record.renewed_us));
+    spec.acquire_time = time(record.acquired_us);
+    spec.renew_time = time(record.renewed_us);
 }
 
 #[cfg(test)]

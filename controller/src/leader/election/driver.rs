@@ -44,7 +44,8 @@ pub async fn run(
             .and_then(|since| i64::try_from(since.as_micros()).ok())
             .unwrap_or_default(),
     };
-    let (mut idle, mut in_flight): (Option<Lease>, Option<Pending>) = (Some(lease), None);
+    let mut idle: Option<Lease> = Some(lease);
+    let mut in_flight: Option<Pending> = None;
     let mut releasing = false;
     let mut input = Input::Tick;
     loop {

@@ -114,7 +114,7 @@ impl Elector {
 
     /// Returns when leadership expires without a renewal, in milliseconds.
     pub fn leads_until(&self) -> Option<u64> {
-        self.term.as_ref().filter(|_| self.leads()).map(|term| term.until_ms)
+        if self.leads() { self.term.as_ref().map(|term| term.until_ms) } else { None }
     }
 
     /// Returns when the next [`Input::Tick`] is due, in milliseconds.
@@ -140,7 +140,9 @@ impl Elector {
                 }
             }
             Input::Evidence(evidence) => {
-                if let Some(last_read) = self.last_read.as_mut().filter(|_| self.term.is_none()) {
+                if self.term.is_none()
+                    && let Some(last_read) = self.last_read.as_mut()
+                {
                     last_read.evidence = evidence;
                     self.next_ms = self.next_ms.min(now.ms);
                 }
@@ -270,9 +272,13 @@ impl Elector {
             let watched = now.ms.saturating_sub(last_read.requested_ms) <= max_gap_ms;
             watched && is_unrenewed(last_read.lease.as_ref(), lease.as_ref())
         });
-        let changed_ms = self.last_read.as_ref().filter(|_| same).map_or(now.ms, |last_read| last_read.changed_ms);
+        let changed_ms = match &self.last_read {
+            Some(last_read) if same => last_read.changed_ms,
+            _ => now.ms,
+        };
         let same_holder = self.record().map(|before| &before.holder) == record.as_ref().map(|after| &after.holder);
-        let evidence = self.last_read.as_ref().filter(|_| same_holder).and_then(|last_read| last_read.evidence);
+        let evidence =
+            if same_holder { self.last_read.as_ref().and_then(|last_read| last_read.evidence) } else { None };
         self.last_read = Some(LastRead { lease, changed_ms, requested_ms, evidence });
         // The unknown write can still take effect until a later one completes.
         if let Some((sent_ms, written)) = self.unknown.take_if(|(_, written)| record.as_ref() == Some(written)) {

@@ -49,7 +49,8 @@ impl Prober {
             return;
         }
         let is_first = self.holder.is_none();
-        (self.holder, self.probing) = (record.map(|record| record.holder.clone()), None);
+        self.holder = record.map(|record| record.holder.clone());
+        self.probing = None;
         let is_other = |record: &&Record| !record.holder.is_empty() && record.holder != self.settings.identity;
         let Some(Record { holder, address, .. }) = record.filter(is_other).cloned() else { return };
         let (evidence, changes) = watch::channel(None);
@@ -115,7 +116,9 @@ impl Detector {
 }
 
 async fn probe(holder: String, target: (String, u16), silence_ms: u64, evidence: watch::Sender<Option<Evidence>>) {
-    let (holder, target, period) = (&holder, &target, Duration::from_millis(INTERVAL_MS));
+    let holder = &holder;
+    let target = &target;
+    let period = Duration::from_millis(INTERVAL_MS);
     let outcomes = futures_util::stream::unfold((None, Duration::ZERO), |(mut connection, delay)| async move {
         sleep(delay).await;
         let outcome = match timeout(Duration::from_millis(silence_ms), identity(&mut connection, target)).await {
@@ -126,7 +129,9 @@ async fn probe(holder: String, target: (String, u16), silence_ms: u64, evidence:
         };
         Some((outcome, (connection, period)))
     });
-    let (mut outcomes, mut ticks, mut detector) = (std::pin::pin!(outcomes), interval(period), Detector::default());
+    let mut outcomes = std::pin::pin!(outcomes);
+    let mut ticks = interval(period);
+    let mut detector = Detector::default();
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {

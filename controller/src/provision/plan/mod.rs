@@ -52,7 +52,8 @@ type Metadata<'a> = [&'a BTreeMap<String, String>; 2];
 /// Adds the metadata to an object's fields. Later layers override earlier ones.
 fn with_metadata(infrastructure: &Infrastructure, layers: &[Metadata], mut fields: Value) -> Value {
     let merged = |part: usize| layers.iter().flat_map(|layer| layer[part].clone()).collect::<BTreeMap<_, _>>();
-    let (mut labels, annotations) = (merged(0), merged(1));
+    let mut labels = merged(0);
+    let annotations = merged(1);
     labels.extend(own_labels(infrastructure));
     // With `blockOwnerDeletion`, the controller would need the right to update the finalizers of Gateways.
     let owner = json!({
@@ -70,7 +71,8 @@ fn with_metadata(infrastructure: &Infrastructure, layers: &[Metadata], mut field
 /// Number and protocol are the key of a port, so an apply adds the planned port beside an edited one, and would fail
 /// on their equal names. Removing the edited one first could leave the Service without a port.
 pub(super) fn with_edited_ports_renamed(planned: &Value, current: &Value) -> Option<Vec<Value>> {
-    let (planned, current) = (planned["spec"]["ports"].as_array()?, current["spec"]["ports"].as_array()?);
+    let planned = planned["spec"]["ports"].as_array()?;
+    let current = current["spec"]["ports"].as_array()?;
     let key = |port: &Value| (port["port"].clone(), port["protocol"].clone());
     let mut ports = current.clone();
     for port in &mut ports {

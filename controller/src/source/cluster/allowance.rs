@@ -143,7 +143,9 @@ impl Allowance {
             let held = account.held.sorted().into_iter().map(|(key, _)| key);
             gone.extend(account.refused.keys().chain(held).filter(|key| !exists(key)).cloned());
         }
-        gone.iter().for_each(|key| self.remove(key));
+        for key in gone.iter() {
+            self.remove(key);
+        }
     }
 
     /// Returns whether the cache lacks objects of a namespace because it has ignored them.

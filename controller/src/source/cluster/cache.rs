@@ -286,7 +286,9 @@ impl<T: Watched> Cache<T> {
         let Some(item) = item else { return };
         let (key, new) = self.next(item);
         self.pending_list.insert(key, new);
-        displaced.into_iter().for_each(|(key, refusal)| self.displace(key, refusal));
+        for (key, refusal) in displaced.into_iter() {
+            self.displace(key, refusal);
+        }
     }
 
     /// Drops an object from the first list.
@@ -361,7 +363,9 @@ impl<T: Watched> Cache<T> {
                 (last.filter(|last| !is_slice(last)), Some(why.into_boxed_str()))
             }
         };
-        if let Some(stored) = stored.as_mut().filter(|_| error.is_none()) {
+        if error.is_none()
+            && let Some(stored) = stored.as_mut()
+        {
             Arc::make_mut(stored).object = object.as_ref().and_then(T::translation_input);
         }
         // The object has the same name, and one copy is enough.
@@ -379,7 +383,8 @@ impl<T: Watched> Cache<T> {
         if old.iter().chain(&new).any(|cached| cached.stored.is_some()) {
             self.stored.push((key.clone(), new.and_then(|cached| cached.stored.clone())));
         }
-        let (was, is) = (old.and_then(|cached| cached.error.as_ref()), new.and_then(|cached| cached.error.as_ref()));
+        let was = old.and_then(|cached| cached.error.as_ref());
+        let is = new.and_then(|cached| cached.error.as_ref());
         if was != is {
             self.findings.insert(key.clone(), is.map(|why| why.to_string()));
         }

@@ -71,7 +71,10 @@ impl Watch {
 
     /// Returns the outputs that remove all objects. They form a list, so the mass-deletion guard applies.
     fn withdraw(&self) -> [Output; 2] {
-        let objects = self.listed.filter(|_| self.is_policy()).map_or(0, |(objects, _)| objects);
+        let objects = match self.listed {
+            Some((objects, _)) if self.is_policy() => objects,
+            _ => 0,
+        };
         let stored = self.stored.keys().map(|key| (key.clone(), None));
         let changes = self.objects.keys().map(|id| Change::Delete(id.reference())).collect();
         [Output::Listed { changes, objects, missing: false }, Output::Stored(stored.collect())]
@@ -130,7 +133,9 @@ impl NamespaceGate {
         scopes: impl IntoIterator<Item = (&'static str, Option<Arc<str>>)>,
         check_interval_ms: u64,
     ) -> NamespaceGate {
-        let (mut watches, mut required, mut tenants) = (Vec::new(), Vec::new(), Vec::<Tenant>::new());
+        let mut watches = Vec::new();
+        let mut required = Vec::new();
+        let mut tenants = Vec::<Tenant>::new();
         for (index, (kind, namespace)) in scopes.into_iter().enumerate() {
             let tenant = namespace.map(|name| {
                 tenants.iter().position(|tenant| tenant.name == name).unwrap_or_else(|| {
@@ -197,30 +202,38 @@ impl NamespaceGate {
                 self.set_admission(index, Admission::Admitted, &mut decision);
             }
             let tenant = &self.tenants[index];
-            let (is_excluded, is_forbidden) =
-                (tenant.admission == Admission::Excluded, self.is_forbidden(&tenant.watches));
+            let is_excluded = tenant.admission == Admission::Excluded;
+            let is_forbidden = self.is_forbidden(&tenant.watches);
             let needs_check = if is_excluded { !is_forbidden } else { is_forbidden && may_exclude };
-            let is_confirmed = tenant.check.is_some_and(|check| match is_excluded {
-                true => self.select(&tenant.watches).all(|watch| watch.synced_ticket >= check),
-                false => self.is_forbidden_alone(tenant, check),
+            let is_confirmed = tenant.check.is_some_and(|check| {
+                if is_excluded {
+                    self.select(&tenant.watches).all(|watch| watch.synced_ticket >= check)
+                } else {
+                    self.is_forbidden_alone(tenant, check)
+                }
             });
             let tenant = &mut self.tenants[index];
             tenant.is_waiting = false;
             if !needs_check {
-                (tenant.check, tenant.failed_check) = (None, false);
+                tenant.check = None;
+                tenant.failed_check = false;
             } else if is_confirmed && (is_excluded || tenant.failed_check) {
-                (tenant.check, tenant.failed_check) = (None, false);
+                tenant.check = None;
+                tenant.failed_check = false;
                 decision.changed.push((Arc::clone(&tenant.name), !is_excluded));
                 let admission = if is_excluded { Admission::Admitted } else { Admission::Excluded };
                 self.set_admission(index, admission, &mut decision);
             } else if is_confirmed {
                 // The 403 may be older than the other responses, or come from an API server that has just started.
-                (tenant.check, tenant.failed_check, tenant.is_waiting) = (None, true, true);
+                tenant.check = None;
+                tenant.failed_check = true;
+                tenant.is_waiting = true;
                 tenant.next_check_ms = now_ms.saturating_add(self.check_interval_ms);
             } else if tenant.check.is_none() && now_ms < tenant.next_check_ms {
                 tenant.is_waiting = true;
             } else if tenant.check.is_none() {
-                (tenant.check, decision.verify) = (Some(ticket), true);
+                tenant.check = Some(ticket);
+                decision.verify = true;
                 tenant.next_check_ms = now_ms.saturating_add(self.check_interval_ms);
             }
         }
@@ -289,7 +302,9 @@ mod tests {
         for index in [OWN, SHOP, BLOG] {
             gate.set_forbidden(index, (!readable.contains(&index)).then_some(ticket));
         }
-        readable.iter().for_each(|index| drop(gate.pass(*index, Output::Synced(ticket))));
+        for index in readable.iter() {
+            drop(gate.pass(*index, Output::Synced(ticket)));
+        }
     }
 
     #[test]

@@ -42,7 +42,8 @@ impl Scope {
         match request {
             Request::Page { limit, continue_token } => self.page(api_version, *limit, continue_token.as_deref()),
             Request::Watch { from, seconds } => {
-                let (from, seconds) = (from.as_ref().map(ToString::to_string), seconds.to_string());
+                let from = from.as_ref().map(ToString::to_string);
+                let seconds = seconds.to_string();
                 let mut query = vec![("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", &*seconds)];
                 match &from {
                     Some(from) => query.push(("resourceVersion", from)),

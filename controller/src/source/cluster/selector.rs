@@ -57,7 +57,8 @@ fn requirement(part: &str) -> Result<(), InvalidSelector> {
     if let Some((left, values)) = part.split_once('(') {
         let values = values.strip_suffix(')').ok_or(fail("expected ) after the values"))?;
         let mut words = left.split_whitespace();
-        let (key, operator) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+        let key = words.next().unwrap_or_default();
+        let operator = words.next().unwrap_or_default();
         if !matches!(operator, "in" | "notin") || words.next().is_some() {
             return Err(fail("expected a key and `in` or `notin` before the values"));
         }

@@ -90,7 +90,7 @@ impl WatchSettings {
             };
             let scope = |namespace| Scope { kind, namespace, selector: selector.clone(), field_selector: None };
             // Two watches of one object could deliver its versions out of order.
-            let apart = self.acme_namespace.as_ref().filter(|_| kind.name == ObjectKind::Secret);
+            let apart = if kind.name == ObjectKind::Secret { self.acme_namespace.as_ref() } else { None };
             if kind.namespaced && !self.namespaces.is_empty() {
                 let namespaces = self.namespaces.iter().filter(|namespace| Some(*namespace) != apart);
                 scopes.extend(namespaces.map(|namespace| scope(Some(namespace.as_str().into()))));
@@ -159,7 +159,8 @@ impl Cluster {
         let mut watches = Vec::new();
         let retention = Arc::default();
         let mut reloaders = BTreeMap::new();
-        let (scopes, mut gate) = (settings.scopes(), PolicyGate::default());
+        let scopes = settings.scopes();
+        let mut gate = PolicyGate::default();
         let tenants = scopes.iter().map(|scope| (scope.kind.name, settings.tenant(scope)));
         let namespaces = NamespaceGate::new(tenants, settings.timing.access_check_ms);
         let policies: Vec<_> =
@@ -185,11 +186,14 @@ impl Cluster {
             if ObjectKind::parse(place.0).is_some_and(Retention::applies_to) && !is_acme {
                 reloaders.insert(place.clone(), watcher.retain_with(&retention));
             }
-            let (sender, wake, states) = (sender.clone(), Arc::clone(&wake), Arc::clone(states));
+            let sender = sender.clone();
+            let wake = Arc::clone(&wake);
+            let states = Arc::clone(states);
             let room = Arc::clone(&room);
             states.set(&place, &watcher.kind, watcher.last_activity);
             let task = tasks.spawn("watch", async move {
-                let (mut control, mut forbidden) = (Control::default(), None);
+                let mut control = Control::default();
+                let mut forbidden = None;
                 let wake_pipeline = || {
                     // Fails only after the pipeline has exited.
                     let _ = rustix::io::write(&wake, &1u64.to_ne_bytes());
@@ -203,7 +207,8 @@ impl Cluster {
                         }
                         Some(()) = OptionFuture::from(policies.as_mut().map(PolicyWatch::requested)) => {}
                     }
-                    let (outputs, at) = (watcher.kind.take(), watcher.events_at.take().unwrap_or_else(Instant::now));
+                    let outputs = watcher.kind.take();
+                    let at = watcher.events_at.take().unwrap_or_else(Instant::now);
                     let reported = forbidden;
                     forbidden = match watcher.kind.last_error().map(|failure| failure.class) {
                         // A ticket ends the backoff, so this request was sent after it.
@@ -244,7 +249,8 @@ impl Cluster {
             });
             watches.push(WatchHandle { kind, control, objects: None, _task: AbortOnDropHandle::new(task) });
         }
-        let (states, started) = (Arc::clone(states), Instant::now());
+        let states = Arc::clone(states);
+        let started = Instant::now();
         Ok(Cluster { watches, retention, reloaders, namespaces, states, started, updates, wake, last_ticket: 0 })
     }
 

@@ -114,7 +114,8 @@ impl WatchStates {
 
     /// Returns one line, with the cause, for each watch that is failing or has not listed, except in excluded namespaces.
     pub fn failures(&self) -> String {
-        let (mut text, excluded) = (String::new(), self.excluded.lock().clone());
+        let mut text = String::new();
+        let excluded = self.excluded.lock().clone();
         for ((kind, namespace), state) in self.all().into_iter().filter(|((_, of), _)| !excluded.contains(of)) {
             let place = if namespace.is_empty() { kind.to_owned() } else { format!("{kind} in {namespace}") };
             let what = match (state.listed, state.state) {

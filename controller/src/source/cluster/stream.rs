@@ -70,7 +70,8 @@ impl<T: Decode> InFlight<T> {
                 }
                 Request::Watch { from, seconds } => {
                     let initial = from.is_none();
-                    let (lasts, [least, most]) = (Duration::from_secs(seconds.into()), WATCH_GRACE);
+                    let lasts = Duration::from_secs(seconds.into());
+                    let [least, most] = WATCH_GRACE;
                     let silence = lasts + (lasts / 6).clamp(least, most);
                     read_watch(&client, &target, &type_meta, initial, silence, &sender).await.map(|()| Received::Ended)
                 }
@@ -231,8 +232,9 @@ async fn read_watch<T: Decode>(
             return Err(Failure::new(FailureKind::Broken, format!("event exceeds {MAX_EVENT_BYTES} bytes")));
         }
     }
-    match read.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::new(FailureKind::Broken, "the stream ended in the middle of an event")),
+    if read.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::new(FailureKind::Broken, "the stream ended in the middle of an event"))
     }
 }

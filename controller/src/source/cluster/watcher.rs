@@ -105,7 +105,8 @@ impl<T: Decode> Watcher<T> {
         } else if !matches!(response, Received::Opened | Received::Events(..)) {
             self.request = None;
         }
-        let (moment, kind) = (self.moment(), &mut self.kind);
+        let moment = self.moment();
+        let kind = &mut self.kind;
         match response {
             Received::Opened => kind.opened(),
             Received::Events(events, _) => kind.events(moment, events),
@@ -121,7 +122,8 @@ impl<T: Decode> Watcher<T> {
 
     /// Cancels the requests that are no longer needed and sends the new ones.
     fn send(&mut self) {
-        let (kind, client) = (&self.kind, self.connections.client());
+        let kind = &self.kind;
+        let client = self.connections.client();
         self.request = kind.request().map(|(id, request)| {
             let sent = self.request.take_if(|(sent, _)| *sent == id);
             sent.unwrap_or_else(|| {
@@ -133,7 +135,8 @@ impl<T: Decode> Watcher<T> {
             })
         });
         self.verification = kind.verification_request().map(|(id, continue_token)| {
-            let (sent, limit) = (self.verification.take_if(|(sent, _)| *sent == id), self.page_size.saturating_mul(2));
+            let sent = self.verification.take_if(|(sent, _)| *sent == id);
+            let limit = self.page_size.saturating_mul(2);
             sent.unwrap_or_else(|| {
                 (id, InFlight::list_versions(client.clone(), &self.scope, &kind.api_version(), limit, continue_token))
             })
@@ -142,9 +145,11 @@ impl<T: Decode> Watcher<T> {
 
     /// Logs changes of state, but not every retry.
     fn log(&mut self) {
-        let (state, last_error) = (self.kind.state(), self.kind.last_error());
+        let state = self.kind.state();
+        let last_error = self.kind.last_error();
         let current = Some((state, last_error.map(|failure| failure.class)));
-        let (kind, namespace) = (self.scope.kind.name, self.scope.namespace.as_deref().unwrap_or("all"));
+        let kind = self.scope.kind.name;
+        let namespace = self.scope.namespace.as_deref().unwrap_or("all");
         match state {
             State::Listing => return,
             State::Watching if last_error.is_some() => return,
@@ -156,7 +161,8 @@ impl<T: Decode> Watcher<T> {
                 tracing::info!(kind, namespace, "the API server does not serve this kind; will check again")
             }
             State::Waiting => {
-                let (error, listed) = (last_error.map(Failure::to_string), self.kind.has_listed());
+                let error = last_error.map(Failure::to_string);
+                let listed = self.kind.has_listed();
                 tracing::warn!(kind, namespace, error, listed, "watch failed; keeping the cached objects");
             }
         }

@@ -129,7 +129,9 @@ async fn programmed_waits_for_every_ready_proxy_and_then_stays_for_the_generatio
 
     fixture.apply(gateway(&["one", "two"])).await;
     fixture.until_programmed("False Pending 2", "not acknowledged by a, b, c").await;
-    ["a", "b", "c"].into_iter().for_each(|agent| fixture.applies(agent, Vec::new()));
+    for agent in ["a", "b", "c"].into_iter() {
+        fixture.applies(agent, Vec::new());
+    }
     fixture.until_programmed("True Programmed 2", "").await;
     fixture.applies("c", vec![fixture.failure(ObjectKind::Gateway, "gate", config::Kind::Host)]);
     fixture.until_programmed("False Invalid 2", "bad regex").await;
@@ -222,7 +224,9 @@ async fn classes_listener_sets_and_policies_get_a_status_without_a_new_translati
     let fixture = Fixture::with([gateway(&["one"]), route("r", &["gate"]), set, policy], []).await;
     let objects = || fixture.publisher.report.read(|report| report.objects().sources().clone());
     let before = objects();
-    ["a", "b"].into_iter().for_each(|agent| fixture.applies(agent, Vec::new()));
+    for agent in ["a", "b"].into_iter() {
+        fixture.applies(agent, Vec::new());
+    }
     let ancestor = || fixture.status("BackendTLSPolicy", "tls")["ancestors"][0].clone();
     until("all are written", || {
         summary(&fixture.status("ListenerSet", "set"), "Programmed") == "True Programmed 1"

@@ -26,11 +26,13 @@ pub(crate) fn start(timeline: &Arc<Timeline>, tasks: &Tasks) {
 }
 
 async fn run(timeline: Arc<Timeline>, mut controller: Exporter, mut agent: Exporter) {
-    let (exported, failed) = (timeline.traces.of(["exported"]), timeline.traces.of(["failed"]));
+    let exported = timeline.traces.of(["exported"]);
+    let failed = timeline.traces.of(["failed"]);
     loop {
         let now_us = timeline.clock.now_us();
         let zero = SystemTime::now() - Duration::from_micros(now_us);
-        let (mut spans, mut traces) = (Spans::default(), 0);
+        let mut spans = Spans::default();
+        let mut traces = 0;
         while spans.controller.len() < BATCH
             && let Some(trace) = timeline.take_trace(now_us)
         {

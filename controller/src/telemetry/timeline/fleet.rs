@@ -38,7 +38,8 @@ impl FleetTimeline {
     }
 
     pub(super) fn published(&self, position: Position, origin: &Origin) {
-        let (lane, now) = (Lane::of(position), self.clock.now_us());
+        let lane = Lane::of(position);
+        let now = self.clock.now_us();
         self.lane(lane).published(position, origin, now);
         if let Position::Members(version) = position {
             self.member_version.store(version, Ordering::Relaxed);
@@ -105,7 +106,9 @@ impl FleetTimeline {
     /// Counts the agents with an unacknowledged push.
     pub(super) fn awaited(&self) -> usize {
         let mut sessions = BTreeSet::new();
-        Lane::ALL.into_iter().for_each(|lane| sessions.extend(self.lane(lane).awaited()));
+        for lane in Lane::ALL.into_iter() {
+            sessions.extend(self.lane(lane).awaited());
+        }
         sessions.len()
     }
 }

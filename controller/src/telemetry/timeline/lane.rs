@@ -93,7 +93,8 @@ impl LaneTimeline {
             return false;
         }
         let newest = self.publications.back().map(|publication| publication.position);
-        let (agent, pending) = (Arc::clone(agent), VecDeque::new());
+        let agent = Arc::clone(agent);
+        let pending = VecDeque::new();
         self.sessions.insert(
             session,
             Progress { agent, connected_us: now_us, sent: newest, responded: newest, pending, took_us: 0 },
@@ -105,15 +106,18 @@ impl LaneTimeline {
     pub(super) fn sent(&mut self, session: u64, towards: Position, now_us: u64) -> Option<u128> {
         let progress = self.sessions.get_mut(&session)?;
         let after = |position| self.publications.partition_point(|publication| Some(publication.position) <= position);
-        let (from, to) = (after(progress.sent), after(Some(towards)));
+        let from = after(progress.sent);
+        let to = after(Some(towards));
         if from < to {
-            let (oldest, newest) = (self.publications[from], self.publications[to - 1].position);
+            let oldest = self.publications[from];
+            let newest = self.publications[to - 1].position;
             let mut push =
                 PendingPush { newest, seen_us: oldest.seen_us, queued_us: oldest.queued_us, sent_us: now_us };
             if progress.pending.len() == MAX_PENDING
                 && let Some(last) = progress.pending.pop_back()
             {
-                (push.seen_us, push.queued_us) = (last.seen_us, last.queued_us);
+                push.seen_us = last.seen_us;
+                push.queued_us = last.queued_us;
             }
             progress.pending.push_back(push);
             progress.sent = Some(newest);
@@ -181,7 +185,8 @@ impl LaneTimeline {
         {
             branch.add(progress.delivery(session, branch, outcome.clone(), steps, now_us));
         }
-        (progress.responded, progress.took_us) = (progress.responded.max(Some(position)), 0);
+        progress.responded = progress.responded.max(Some(position));
+        progress.took_us = 0;
         Some(progress)
     }
 

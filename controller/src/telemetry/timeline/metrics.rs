@@ -147,9 +147,15 @@ impl PushMetrics {
             self;
         stages.forget(fleet);
         pushes.forget(fleet);
-        [lag, sizes, items].iter().for_each(|series| series.forget(fleet));
-        [resyncs, refusals, disconnects].iter().for_each(|series| series.forget(fleet));
-        [connects, not_admitted].iter().for_each(|series| series.forget(fleet));
+        for series in [lag, sizes, items].iter() {
+            series.forget(fleet);
+        }
+        for series in [resyncs, refusals, disconnects].iter() {
+            series.forget(fleet);
+        }
+        for series in [connects, not_admitted].iter() {
+            series.forget(fleet);
+        }
     }
 }
 

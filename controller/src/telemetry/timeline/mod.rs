@@ -109,7 +109,8 @@ impl Timeline {
 
     /// Starts timing a batch of changes that was just translated, and decides whether to trace it.
     pub fn translated(&self, seen: Instant, watch_delay: Option<Duration>, changes: &[Change]) -> BatchTimer<'_> {
-        let (seen_us, translated_us) = (self.clock.at(seen), self.clock.now_us());
+        let seen_us = self.clock.at(seen);
+        let translated_us = self.clock.now_us();
         let origin = Origin { watch_us: watch_delay.map(micros), seen_us, translated_us, trace: None };
         let id = rand::random::<u128>().max(1);
         let mut sampled = self.sampler.get().is_some_and(|sampler| sampler.samples(id, None));
@@ -201,7 +202,9 @@ mod tests {
     /// Pushes changes to an agent that never responds, and counts the pushes with a trace context.
     fn changed(share: Option<f64>, changes: u64) -> (Timeline, usize) {
         let (timeline, name) = (Timeline::new(&mut Registry::default()), FleetName::new("scalws", "default"));
-        share.into_iter().for_each(|ratio| timeline.sampler.set(Sampler { ratio, parent_based: true }).unwrap());
+        for ratio in share.into_iter() {
+            timeline.sampler.set(Sampler { ratio, parent_based: true }).unwrap();
+        }
         timeline.add_fleet(&name);
         let fleet = timeline.fleet(&name).unwrap();
         fleet.event(1, "pod", &Event::Welcomed);

@@ -157,7 +157,9 @@ impl Spans {
         // Agents report only durations. Assume symmetric latency, and that the last step ends with the response.
         let mut end_us = trip.responded_us - (trip.responded_us - sent_us - trip.agent_us) / 2;
         let mut apply = factory.span(send, "apply", end_us - trip.agent_us..end_us);
-        (apply.span_kind, apply.parent_span_is_remote, apply.attributes) = (SpanKind::Server, true, agent());
+        apply.span_kind = SpanKind::Server;
+        apply.parent_span_is_remote = true;
+        apply.attributes = agent();
         let apply = keep(&mut self.agent, apply);
         let steps = [
             ("read_back", trip.steps.read_back_us),

@@ -65,7 +65,9 @@ fn server() -> Server {
 async fn all_missed_events_are_detected() {
     let mut server = server();
     for name in ["o0", "o1", "o2", "o3"] {
-        SAMPLES.iter().for_each(|sample| server.apply(now(), sample.object(name, 0)).unwrap());
+        for sample in SAMPLES.iter() {
+            server.apply(now(), sample.object(name, 0)).unwrap();
+        }
     }
     let mut settings = settings();
     settings.timing.mismatch_grace_ms = 20;
@@ -89,7 +91,9 @@ async fn all_missed_events_are_detected() {
                 _ => SAMPLES.iter().for_each(|sample| server.drop_events(&sample.resource(), u64::MAX / 2)),
             }
             change(server, &mut random, number);
-            SAMPLES.iter().for_each(|sample| server.stop_dropping_events(&sample.resource()));
+            for sample in SAMPLES.iter() {
+                server.stop_dropping_events(&sample.resource());
+            }
             truth(server)
         });
         controller.caught_up().await;
@@ -102,7 +106,9 @@ async fn all_missed_events_are_detected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn periodic_verification_detects_a_missed_event() {
     let mut server = Server::default();
-    ["a", "b"].into_iter().for_each(|name| server.apply(now(), config_map(name, "1")).unwrap());
+    for name in ["a", "b"].into_iter() {
+        server.apply(now(), config_map(name, "1")).unwrap();
+    }
     let mut settings = settings();
     settings.timing = Timing { verify_interval_ms: 300, mismatch_grace_ms: 20, ..settings.timing };
     let controller = Controller::start(server, &settings).await;

@@ -45,7 +45,9 @@ impl Supervisor {
         let ca_dir = outer.path().join("ca");
         ca_dir::create(&ca_dir, "test", SystemTime::now(), Duration::from_secs(3600)).unwrap();
         let supervisor = Supervisor { outer, ca: ca_dir::read(&ca_dir).unwrap() };
-        files.iter().for_each(|(name, text)| supervisor.place(name, text));
+        for (name, text) in files.iter() {
+            supervisor.place(name, text);
+        }
         supervisor
     }
 

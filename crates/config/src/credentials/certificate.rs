@@ -68,7 +68,8 @@ impl Leaf {
     pub fn of(leaf: &X509Certificate<'_>) -> Leaf {
         let extension = leaf.subject_alternative_name().ok().flatten();
         let names = extension.iter().flat_map(|extension| &extension.value.general_names).filter_map(domain);
-        let (not_before, not_after) = (leaf.validity().not_before.timestamp(), leaf.validity().not_after.timestamp());
+        let not_before = leaf.validity().not_before.timestamp();
+        let not_after = leaf.validity().not_after.timestamp();
         Leaf { names: names.collect(), not_before, not_after }
     }
 

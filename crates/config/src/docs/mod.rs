@@ -81,7 +81,9 @@ fn write_type(out: &mut String, schema: &Value) {
     }
     if let Some(forms) = schema["oneOf"].as_array().or_else(|| schema["anyOf"].as_array()) {
         out.push_str("One of:\n\n");
-        forms.iter().for_each(|form| write_form(out, form));
+        for form in forms.iter() {
+            write_form(out, form);
+        }
     } else if let Some(properties) = schema["properties"].as_object() {
         write_fields(out, properties, &schema["required"]);
     } else {

@@ -206,7 +206,8 @@ impl Converter<'_> {
             return Ok(());
         }
         let to_https = if host.redirect_to_https { Some(self.to_https()?) } else { None };
-        let (mut matches, mut actions) = (Vec::new(), Vec::new());
+        let mut matches = Vec::new();
+        let mut actions = Vec::new();
         for (i, route) in host.routes.iter().enumerate() {
             match self.action(route, to_https.as_ref()) {
                 Ok(action) => {
@@ -321,7 +322,8 @@ impl Converter<'_> {
         if !self.file.pools.iter().any(|pool| pool.name == name) {
             return Err(format!("there is no pool {name:?}"));
         }
-        let (namespace, service) = (NAMESPACE.to_owned(), name.to_owned());
+        let namespace = NAMESPACE.to_owned();
+        let service = name.to_owned();
         Ok(PoolName { namespace, service, port: NAME_PORT, variant: String::new() })
     }
 
@@ -339,7 +341,8 @@ fn source() -> ObjectRef {
 }
 
 fn member_set(pool: &str) -> MemberSetName {
-    let (namespace, service) = (NAMESPACE.to_owned(), pool.to_owned());
+    let namespace = NAMESPACE.to_owned();
+    let service = pool.to_owned();
     MemberSetName { namespace, service, port: NAME_PORT, transport: Transport::Tcp }
 }
 

@@ -72,9 +72,12 @@ mod tests {
 
     /// Returns each address, and the IPv4 addresses also in their IPv6 forms.
     fn all_forms(texts: &str) -> Vec<IpAddr> {
-        let forms = |text: &str| match text.contains(':') {
-            true => vec![text.to_owned()],
-            false => vec![text.to_owned(), format!("::ffff:{text}"), format!("64:ff9b::{text}")],
+        let forms = |text: &str| {
+            if text.contains(':') {
+                vec![text.to_owned()]
+            } else {
+                vec![text.to_owned(), format!("::ffff:{text}"), format!("64:ff9b::{text}")]
+            }
         };
         texts.split_whitespace().flat_map(forms).map(|text| text.parse().unwrap()).collect()
     }

@@ -129,7 +129,7 @@ impl Automaton {
             for byte in &classes {
                 let can_start = |next: &StateID| byte.is_none_or(|byte| first[next.as_usize()].contains(byte));
                 let bits =
-                    |eight: &[StateID]| eight.iter().rfold(0, |bits, next| bits << 1 | u8::from(can_start(next)));
+                    |eight: &[StateID]| eight.iter().rfold(0, |bits, next| (bits << 1) | u8::from(can_start(next)));
                 tables.extend(alternatives.chunks(8).map(bits));
             }
         }
@@ -263,7 +263,7 @@ impl Visited {
             *end = self.bits.len() as u32;
         }
         let word = &mut self.bits[*end as usize - self.words + at / 64];
-        let is_new = *word & 1 << (at % 64) == 0;
+        let is_new = *word & (1 << (at % 64)) == 0;
         *word |= 1 << (at % 64);
         Ok(is_new)
     }
@@ -309,7 +309,7 @@ impl ByteSet {
     }
 
     fn contains(&self, byte: u8) -> bool {
-        self.0[usize::from(byte / 128)] >> (byte % 128) & 1 == 1
+        (self.0[usize::from(byte / 128)] >> (byte % 128)) & 1 == 1
     }
 }
 

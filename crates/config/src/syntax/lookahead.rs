@@ -25,7 +25,8 @@ pub(super) fn parses(text: &str) -> usize {
 /// Returns `None` if `text` is invalid, or has lookaround other than negative lookaheads after a literal prefix.
 #[expect(clippy::disallowed_methods, reason = "the caller has charged for the parses")]
 pub(super) fn split(text: &str, nesting_max: u32) -> Option<Split> {
-    let (mut text, mut starts) = (text.to_owned(), Vec::new());
+    let mut text = text.to_owned();
+    let mut starts = Vec::new();
     // The parser rejects lookaround but reports its position. `(?:` has the same length, so positions stay valid.
     let ast = loop {
         let error = match ParserBuilder::new().nest_limit(nesting_max).build().parse(&text) {
@@ -45,7 +46,9 @@ pub(super) fn split(text: &str, nesting_max: u32) -> Option<Split> {
     if ends.len() != starts.len() {
         return None;
     }
-    let (mut required, mut excluded, mut from) = (String::new(), Vec::new(), 0);
+    let mut required = String::new();
+    let mut excluded = Vec::new();
+    let mut from = 0;
     for (end, open_groups) in ends {
         required.push_str(text.get(from..end)?);
         excluded.push(format!("{required}{}", ")".repeat(open_groups)));

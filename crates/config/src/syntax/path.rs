@@ -93,7 +93,8 @@ pub fn decoded(path: &str) -> Vec<u8> {
 /// newline.
 pub fn without_controls(path: &str) -> Cow<'_, str> {
     let is_control = |at: &usize| escape_at(path.as_bytes(), *at).is_some_and(|value| value.is_ascii_control());
-    let (mut out, mut from) = (String::new(), 0);
+    let mut out = String::new();
+    let mut from = 0;
     for at in path.match_indices('%').map(|(at, _)| at).filter(is_control) {
         out.push_str(&path[from..at]);
         from = at + 3;

@@ -263,7 +263,8 @@ impl LiteralPrefix {
     /// Extracts the prefix of a regex, which may be invalid.
     pub fn of(expression: &str) -> LiteralPrefix {
         let folded = expression.strip_prefix("(?i)");
-        let (any_case, body) = (folded.is_some(), folded.unwrap_or(expression));
+        let any_case = folded.is_some();
+        let body = folded.unwrap_or(expression);
         let mut rest = body.strip_prefix('^').unwrap_or(body).as_bytes();
         let mut text = String::new();
         while let Some((literal, after)) = next_literal(rest) {
@@ -307,7 +308,8 @@ fn next_literal(expression: &[u8]) -> Option<(u8, &[u8])> {
 
 /// Returns whether there may be a `|` outside all groups, erring toward true.
 fn has_top_level_alternation(mut rest: &[u8]) -> bool {
-    let (mut groups, mut in_class) = (0_usize, false);
+    let mut groups = 0_usize;
+    let mut in_class = false;
     loop {
         match rest {
             [] => return false,

@@ -77,9 +77,10 @@ impl Fixture {
             }
         }
         for (path, findings) in update.findings {
-            match findings.is_empty() {
-                true => drop(self.findings.remove(&path)),
-                false => drop(self.findings.insert(path, findings)),
+            if findings.is_empty() {
+                drop(self.findings.remove(&path))
+            } else {
+                drop(self.findings.insert(path, findings))
             }
         }
     }

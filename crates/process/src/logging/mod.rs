@@ -54,10 +54,9 @@ fn field(out: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Re
     if field.name() != "message" {
         write!(out, "{field}=")?;
     }
-    format!("{value:?}").chars().try_for_each(|c| match c.is_control() {
-        true => write!(out, "{}", c.escape_default()),
-        false => out.write_char(c),
-    })
+    format!("{value:?}")
+        .chars()
+        .try_for_each(|c| if c.is_control() { write!(out, "{}", c.escape_default()) } else { out.write_char(c) })
 }
 
 #[cfg(test)]

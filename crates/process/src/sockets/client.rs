@@ -90,7 +90,8 @@ async fn exchange(stream: &mut UnixStream, request: Request) -> io::Result<(Resp
     let mut line = serde_json::to_vec(&request).map_err(io::Error::other)?;
     line.push(b'\n');
     stream.write_all(&line).await?;
-    let (mut response, mut socket) = (Vec::new(), None);
+    let mut response = Vec::new();
+    let mut socket = None;
     while response.last() != Some(&b'\n') {
         stream.readable().await?;
         match stream.try_io(Interest::READABLE, || receive(stream, &mut response, &mut socket)) {

@@ -75,7 +75,7 @@ impl Checker {
             }
         }
         let status = child.wait().await?;
-        Ok(last.filter(|_| !killed_externally(status)))
+        Ok(if killed_externally(status) { None } else { last })
     }
 }
 

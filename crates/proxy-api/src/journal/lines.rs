@@ -74,7 +74,8 @@ impl Lines {
     pub fn members_journal(id: &str, sets: Arc<MemberSets>) -> Lines {
         let mut first = Vec::new();
         Record::Journal { id: id.to_owned() }.encode_into(&mut first);
-        let (mut len, mut line) = (first.len(), Vec::new());
+        let mut len = first.len();
+        let mut line = Vec::new();
         for (name, set) in sets.iter() {
             set.record(&name).encode_into(&mut line);
             len += line.len();

@@ -55,7 +55,8 @@ pub struct MembersReplay {
 impl MembersReplay {
     /// Replays a members journal, stopping at the first invalid record.
     pub fn of(text: &[u8]) -> MembersReplay {
-        let (mut sets, mut tree) = (BTreeMap::new(), MemberTree::default());
+        let mut sets = BTreeMap::new();
+        let mut tree = MemberTree::default();
         let read = read_sets(&text, |name, set| match set {
             Some(set) => {
                 tree.insert(name.clone(), set.digest);

@@ -353,14 +353,20 @@ impl JournalReader {
                         self.tree.insert_at(key, leaf, place);
                     }
                 }
-                settled.into_iter().for_each(|(key, new)| put(&mut self.tree, key, new));
+                for (key, new) in settled.into_iter() {
+                    put(&mut self.tree, key, new);
+                }
                 self.before = Some(tail.keys().map(|key| (key.clone(), self.tree.get_at(key))).collect());
-                tail.into_iter().for_each(|(key, new)| put(&mut self.tree, key, new));
+                for (key, new) in tail.into_iter() {
+                    put(&mut self.tree, key, new);
+                }
             }
         }
         self.file = staged.file.or(self.file.take());
         self.root = self.tree.root();
-        (self.journal, self.commit, self.position) = (Some(staged.journal), staged.commit, staged.position);
+        self.journal = Some(staged.journal);
+        self.commit = staged.commit;
+        self.position = staged.position;
     }
 }
 
@@ -391,7 +397,8 @@ fn read_edits(
 
 /// Reads from the start.
 fn read_all(file: &File, commit: u64) -> Found {
-    let (mut tree, mut position) = (Tree::default(), Position::default());
+    let mut tree = Tree::default();
+    let mut position = Position::default();
     let mut apply =
         |changes: Vec<Change>| changes.into_iter().map(located).for_each(|(key, new)| put(&mut tree, key, new));
     let Some(open) = scan(Parser::new(file), &mut position, commit, &mut apply)? else { return Ok(None) };

@@ -187,7 +187,8 @@ fn has_loose_space(body: &[u8]) -> bool {
     if !body.contains(&b' ') {
         return false;
     }
-    let (mut quoted, mut escaped) = (false, false);
+    let mut quoted = false;
+    let mut escaped = false;
     for byte in body {
         match (quoted, byte) {
             (false, b' ') => return true,

@@ -213,7 +213,8 @@ impl Outline {
             return Ok(());
         }
         if first {
-            (self.tree, self.secrets) = (Tree::default(), BTreeMap::new());
+            self.tree = Tree::default();
+            self.secrets = BTreeMap::new();
         }
         for (key, old) in undo.into_iter().rev() {
             self.apply(key, old);

@@ -188,11 +188,13 @@ impl<'a, C: Collect> Parser<'a, C> {
                 Ok(Some(Event::Journal(id)))
             }
             Record::Epoch { highest } => {
-                (self.open, self.changes) = (None, None);
+                self.open = None;
+                self.changes = None;
                 Ok(Some(Event::Epoch(highest)))
             }
             Record::Quarantined { leaves } => {
-                (self.open, self.changes) = (None, None);
+                self.open = None;
+                self.changes = None;
                 Ok(Some(Event::Quarantined(leaves)))
             }
             // Handled by the caller.

@@ -156,7 +156,8 @@ impl ConfigLane {
                 Err(ProtocolError("a chunk is missing").into())
             };
         }
-        let (version, root) = (staging.version, staging.root);
+        let version = staging.version;
+        let root = staging.root;
         let decoded = staging.commit();
         let missing = staging.missing(local);
         let rejected = match decoded {
@@ -265,7 +266,10 @@ impl ConfigLane {
     }
 
     fn finish(&mut self, staging: Staging, local: &dyn LocalState, out: &mut Vec<Effect>) {
-        let (version, root, transfer, replaces) = (staging.version, staging.root, staging.transfer, staging.replaces());
+        let version = staging.version;
+        let root = staging.root;
+        let transfer = staging.transfer;
+        let replaces = staging.replaces();
         match staging.finish(local) {
             Ok(Outcome::Apply(update)) => self.start_apply(version, root, Effect::Apply(update), out),
             Ok(Outcome::Unchanged) => self.start_apply(version, root, Effect::Adopt { version, root }, out),
@@ -352,7 +356,7 @@ impl ConfigLane {
             .as_ref()
             .and_then(|staging| staging.complete)
             .map(|complete| complete.saturating_add(limits::MEMBER_WAIT_MS));
-        let swap = swap.filter(|_| self.applying.is_none());
+        let swap = if self.applying.is_none() { swap } else { None };
         let difference = self.differs_since.map(|since| since.saturating_add(limits::PUSH_MS));
         [swap, difference].into_iter().flatten().min()
     }

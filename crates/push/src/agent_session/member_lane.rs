@@ -104,7 +104,8 @@ impl MemberLane {
     }
 
     pub(super) fn take_batch(&mut self, batch: MembersBatch) -> Result<Vec<Decoded>, ProtocolError> {
-        let (mut updates, mut decoded) = (batch.updates, Vec::new());
+        let mut updates = batch.updates;
+        let mut decoded = Vec::new();
         while !updates.is_empty() {
             let index = decoded.len() as u64;
             if index >= limits::MEMBER_WINDOW {

@@ -157,7 +157,8 @@ impl AgentSession {
             }
             Input::Refused { version, root, code, message, leaves, transient } => {
                 let leaves = leaves.iter().take(limits::QUARANTINED).map(wire::raw).collect();
-                let (code, message) = (wire::truncate(code, 64), wire::truncate(message, limits::TEXT));
+                let code = wire::truncate(code, 64);
+                let message = wire::truncate(message, limits::TEXT);
                 let refused = Refused { code, message, leaves, transient, ..Refused::default() };
                 self.config.refused(refused, version, root, out);
             }
@@ -170,7 +171,8 @@ impl AgentSession {
                 send(ToController::MembersResync(MembersResync { set_name }), out);
             }
             Input::MembersRefused { seq, set, code, message } => {
-                let (code, message) = (wire::truncate(code, 64), wire::truncate(message, limits::TEXT));
+                let code = wire::truncate(code, 64);
+                let message = wire::truncate(message, limits::TEXT);
                 send(
                     ToController::MembersRefused(MembersRefused { seq, set_name: set.to_string(), code, message }),
                     out,
@@ -291,7 +293,9 @@ impl AgentSession {
                 self.config.fence(batch.epoch, out)?;
                 let updates = self.members.take_batch(batch)?;
                 out.reserve(updates.len());
-                updates.into_iter().for_each(|decoded| self.decoded(decoded, local, out));
+                for decoded in updates.into_iter() {
+                    self.decoded(decoded, local, out);
+                }
                 Ok(())
             }
             FromController::Drop(message) => {
@@ -322,7 +326,8 @@ impl AgentSession {
                 out.push(Effect::Members { seq, set, change, digest })
             }
             Decoded::Rejection { seq, set, why } => {
-                let (code, message) = (rejection::INVALID_MEMBERS.to_owned(), why.to_owned());
+                let code = rejection::INVALID_MEMBERS.to_owned();
+                let message = why.to_owned();
                 send(
                     ToController::MembersRefused(MembersRefused { seq, set_name: set.to_string(), code, message }),
                     out,
@@ -376,7 +381,9 @@ impl AgentSession {
         local: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
-        if let Some(target) = heartbeat.target.as_ref().filter(|_| self.phase == Phase::Live) {
+        if self.phase == Phase::Live
+            && let Some(target) = heartbeat.target.as_ref()
+        {
             self.config.fence(heartbeat.epoch, out)?;
             let root = wire::digest(&target.root)?;
             self.config.target(Version::new(heartbeat.epoch, target.generation), root, false, now, local);

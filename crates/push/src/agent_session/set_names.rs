@@ -34,7 +34,8 @@ impl SetNames {
         let Ok(len) = u32::try_from(name.len()) else { return };
         let page = self.0.entry(id / PAGE_IDS).or_default();
         let old = find(page, id).unwrap_or_default();
-        let (before, after) = (&page[..old.start], &page[old.end..]);
+        let before = &page[..old.start];
+        let after = &page[old.end..];
         *page = [before, after, &id.to_le_bytes(), &digest.0, &len.to_le_bytes(), name.as_bytes()].concat().into();
     }
 

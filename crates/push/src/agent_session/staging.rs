@@ -72,7 +72,8 @@ impl Staging {
     pub(super) fn new(begin: &Begin, limit: u64) -> Result<Result<Staging, Rejection>, ProtocolError> {
         let version = Version::from(begin.version.ok_or(ProtocolError("Begin without a version"))?);
         let replaced = wire::bucket_numbers(&begin.replaced_buckets)?.to_vec();
-        let (base_root, root) = (wire::prefix(&begin.base_root)?, wire::digest(&begin.root)?);
+        let base_root = wire::prefix(&begin.base_root)?;
+        let root = wire::digest(&begin.root)?;
         if begin.bytes > limit {
             return Ok(Err(Rejection(rejection::TOO_LARGE, "the transfer exceeds the agent's staging limit")));
         }
@@ -275,14 +276,16 @@ fn complete_changes(bytes: &[u8]) -> usize {
     let mut complete = 0;
     let mut rest = bytes;
     while let Some(after) = prost::decode_length_delimiter(&mut rest).ok().and_then(|len| rest.get(len..)) {
-        (complete, rest) = (bytes.len() - after.len(), after);
+        complete = bytes.len() - after.len();
+        rest = after;
     }
     complete
 }
 
 /// Applies a patch to a body. Returns `None` if the body is too short.
 fn apply_patch(current: &[u8], patch: &Patch) -> Option<Bytes> {
-    let (head, tail) = (usize::try_from(patch.head).ok()?, usize::try_from(patch.tail).ok()?);
+    let head = usize::try_from(patch.head).ok()?;
+    let tail = usize::try_from(patch.tail).ok()?;
     let from = current.len().checked_sub(tail).filter(|from| head <= *from)?;
     Some([&current[..head], &patch.middle, &current[from..]].concat().into())
 }

@@ -133,7 +133,8 @@ pub struct Transfer {
 
 impl std::fmt::Debug for Transfer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (puts, removes) = (self.puts.len(), self.removes.len());
+        let puts = self.puts.len();
+        let removes = self.removes.len();
         write!(f, "Transfer({} {:?} to {:?}, {puts} puts, {removes} removes)", self.version, self.base_root, self.root)
     }
 }
@@ -165,7 +166,8 @@ impl MembersChange {
             MembersChange::Drop => MemberSet::new(name, Vec::new()),
             MembersChange::Delta { base, add, remove } => {
                 let current = current.filter(|current| base.fits(&current.digest))?;
-                let (mut members, mut next) = (Vec::with_capacity(current.members.len() + add.len()), 0);
+                let mut members = Vec::with_capacity(current.members.len() + add.len());
+                let mut next = 0;
                 for at in remove {
                     let at = usize::try_from(*at).ok()?;
                     members.extend_from_slice(current.members.get(next..at)?);

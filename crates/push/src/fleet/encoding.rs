@@ -25,7 +25,7 @@ fn write_length(length: usize, write: &mut impl FnMut(&[u8])) {
 
 /// Writes the tag and length of a field with the wire type `LEN`.
 fn write_header(number: u8, length: usize, write: &mut impl FnMut(&[u8])) {
-    write(&[number << 3 | 2]);
+    write(&[(number << 3) | 2]);
     write_length(length, write);
 }
 

@@ -137,7 +137,8 @@ impl AsRef<[u8]> for Shared {
 fn patch(key: &Key, old: &[u8], now: &Resource) -> Option<Bytes> {
     let new = &now.body;
     let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let (old, rest) = (&old[head..], &new[head..]);
+    let old = &old[head..];
+    let rest = &new[head..];
     let tail = old.iter().rev().zip(rest.iter().rev()).take_while(|(a, b)| a == b).count();
     let patch = Patch {
         kind: key.kind.to_string(),
@@ -163,7 +164,9 @@ pub(super) struct Builder {
 
 impl Builder {
     pub(super) fn new(base: Digest, root: Digest) -> Builder {
-        let (replaced, puts, removes) = (Vec::new(), Vec::new(), Vec::new());
+        let replaced = Vec::new();
+        let puts = Vec::new();
+        let removes = Vec::new();
         Builder { base, root, replaced, puts, removes, sent: BTreeMap::new(), secrets: BTreeMap::new() }
     }
 
@@ -213,7 +216,10 @@ impl Builder {
             .collect();
         let chunks = end.div_ceil(limits::SENT_CHUNK as u64) as usize;
         let kept = (0..chunks.min(KEPT_CHUNKS)).map(|_| OnceLock::new()).collect();
-        let (base, root, replaced, secrets) = (self.base, self.root, self.replaced, self.secrets);
+        let base = self.base;
+        let root = self.root;
+        let replaced = self.replaced;
+        let secrets = self.secrets;
         Frames { base, root, replaced, items, ends, chunks, kept, holds_secrets, secrets }
     }
 }

@@ -122,7 +122,8 @@ impl MemberSet {
 /// Walks both sorted lists once.
 fn difference(past: &Snapshot, now: &[Arc<str>]) -> Option<SetDelta> {
     let mut delta = SetDelta { base: past.digest, add: Vec::new(), remove: Vec::new(), saves: 0 };
-    let (mut old, mut new) = ((0..).zip(past.members.iter()).peekable(), now.iter().peekable());
+    let mut old = (0..).zip(past.members.iter()).peekable();
+    let mut new = now.iter().peekable();
     loop {
         match (old.peek(), new.peek()) {
             (Some((_, a)), Some(b)) if a == b => {
@@ -207,7 +208,9 @@ impl MemberSets {
                     }
                     set.past.iter_mut().for_each(|past| past.delta = OnceLock::new());
                 }
-                (set.version, set.members, set.digest) = (version, members, digest);
+                set.version = version;
+                set.members = members;
+                set.digest = digest;
                 set.encoded.clear();
                 slot
             }

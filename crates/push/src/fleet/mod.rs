@@ -181,8 +181,10 @@ impl Fleet {
         puts.sort_by_key(|item| &item.key);
         for item in puts {
             // The first publication needs no history, because the delta from the empty root is the whole tree.
-            let old = self.put(item, serial).filter(|_| self.is_published());
-            changed.extend(old.map(|old| (item.key.clone(), old)));
+            let old = self.put(item, serial);
+            if self.is_published() {
+                changed.extend(old.map(|old| (item.key.clone(), old)));
+            }
         }
         drop(change.puts);
         for digest in change.drop_secrets {

@@ -125,7 +125,8 @@ where
     let der = |certificates: Vec<bytes::Bytes>| -> Vec<CertificateDer<'static>> {
         certificates.into_iter().map(|certificate| CertificateDer::from(certificate.to_vec())).collect()
     };
-    let (chain, ca_bundle) = (der(response.chain), der(response.ca_bundle));
+    let chain = der(response.chain);
+    let ca_bundle = der(response.ca_bundle);
     if chain.is_empty() || ca_bundle.is_empty() {
         return Err(ClientError::Response("the response contains no certificates"));
     }
@@ -211,7 +212,8 @@ where
 }
 
 fn connect_error(address: &str, error: &(dyn std::error::Error + 'static)) -> ClientError {
-    let (address, cause) = (address.to_owned(), root_cause(error));
+    let address = address.to_owned();
+    let cause = root_cause(error);
     if is_untrusted(cause) {
         return ClientError::Untrusted { address, cause: cause.to_string() };
     }

@@ -88,7 +88,9 @@ mod tests {
     fn messages_are_reassembled_from_frames_of_any_size() {
         let sent = [0, 1, 300, u64::MAX].map(|seq| MembersAck { seq });
         let mut bytes = Vec::new();
-        sent.iter().for_each(|ack| _ = encode(ack, &mut bytes));
+        for ack in sent.iter() {
+            _ = encode(ack, &mut bytes)
+        }
         for size in 1..=bytes.len() {
             let (mut decoder, mut received) = (Decoder::default(), Vec::new());
             for frame in bytes.chunks(size) {

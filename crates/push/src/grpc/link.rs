@@ -123,7 +123,8 @@ async fn drive<IO>(mut connection: Connection<IO>, mut outgoing: Option<Outgoing
 where
     IO: AsyncRead + AsyncWrite + Unpin,
 {
-    let (connection_waker, stream_waker) = (signal.waker(CONNECTION), signal.waker(STREAM));
+    let connection_waker = signal.waker(CONNECTION);
+    let stream_waker = signal.waker(STREAM);
     signal.notify(CONNECTION | STREAM);
     poll_fn(|context| {
         for _ in 0..TURNS {

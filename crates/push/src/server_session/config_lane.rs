@@ -165,7 +165,7 @@ impl ConfigLane {
             State::NeedBuckets => None,
             State::InFlight(flight) => Some(flight.deadline()),
         };
-        let waiting = self.waiting_for_members.filter(|_| self.is_idle());
+        let waiting = if self.is_idle() { self.waiting_for_members } else { None };
         let members = waiting.map(|since| since.saturating_add(limits::MEMBER_WAIT_MS));
         [state, members].into_iter().flatten().min()
     }
@@ -232,7 +232,8 @@ impl ConfigLane {
 
     /// Returns whether a push is needed and allowed.
     fn should_push(&mut self, now: u64, fleet: &mut Fleet) -> bool {
-        let (version, root) = (fleet.version(), fleet.root());
+        let version = fleet.version();
+        let root = fleet.root();
         self.retry_at = None;
         if self.applied == Some((version, root)) && self.buckets.is_none() || self.blocked_root == Some(root) {
             return false;

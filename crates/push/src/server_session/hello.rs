@@ -20,7 +20,8 @@ impl ServerSession {
         if !matches!(self.phase, Phase::Hello(_)) {
             return Err(ProtocolError("a second Hello"));
         }
-        let (range, ours) = ((hello.protocol_min, hello.protocol_max), limits::protocol());
+        let range = (hello.protocol_min, hello.protocol_max);
+        let ours = limits::protocol();
         let facts = facts(hello)?;
         // Discard the state reported on an earlier stream.
         fleet.agent_left(&self.agent.uid);

@@ -267,7 +267,8 @@ impl MemberLane {
 
     fn changed_next(&mut self, fleet: &Fleet) -> Option<Members> {
         while let Some((version, set)) = fleet.members().next_after(self.cursor) {
-            let (before, name) = (std::mem::replace(&mut self.cursor, version), set.name());
+            let before = std::mem::replace(&mut self.cursor, version);
+            let name = set.name();
             if let Some(gone) = set.gone() {
                 self.whole.remove(name);
                 self.resend.remove(name);
@@ -338,7 +339,8 @@ impl MemberLane {
         }
         self.seq += 1;
         let first = self.announced.insert(set.id());
-        let before = self.record_sent(set.id(), set.version()).filter(|_| based);
+        let sent = self.record_sent(set.id(), set.version());
+        let before = if based { sent } else { None };
         Some(Members { epoch: fleet.epoch(), seq: self.seq, ..set.update(before, first) })
     }
 
@@ -411,7 +413,8 @@ impl MemberLane {
         if !last {
             return Ok(());
         }
-        let (buckets, got) = (std::mem::take(buckets), std::mem::take(got));
+        let buckets = std::mem::take(buckets);
+        let got = std::mem::take(got);
         self.baseline = Baseline::Known;
         let sets = fleet.members();
         for number in buckets {
@@ -438,7 +441,7 @@ struct Announced(Vec<u64>);
 
 impl Announced {
     fn contains(&self, id: u32) -> bool {
-        self.0.get(id as usize / 64).is_some_and(|word| word >> (id % 64) & 1 == 1)
+        self.0.get(id as usize / 64).is_some_and(|word| (word >> (id % 64)) & 1 == 1)
     }
 
     /// Returns whether the ID is new.

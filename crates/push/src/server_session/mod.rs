@@ -160,7 +160,7 @@ impl ServerSession {
             Phase::Epoch { until, .. } => Some(*until),
             _ => None,
         };
-        let lanes = self.lanes.as_ref().filter(|_| matches!(self.phase, Phase::Live));
+        let lanes = if matches!(self.phase, Phase::Live) { self.lanes.as_ref() } else { None };
         let lanes =
             lanes.and_then(|lanes| [lanes.config.deadline(), lanes.members.deadline()].into_iter().flatten().min());
         let permit = self.permit.as_ref().map(|permit| permit.until);
@@ -293,7 +293,8 @@ impl ServerSession {
             FromAgent::MembersRefused(refused) => {
                 lanes.members.refuse(&refused.set_name, fleet)?;
                 let MembersRefused { set_name: set, code, message, .. } = refused;
-                let (code, message) = (wire::truncate(code, 64), wire::truncate(message, limits::TEXT));
+                let code = wire::truncate(code, 64);
+                let message = wire::truncate(message, limits::TEXT);
                 self.events.push(Event::MembersRefused { set, code, message });
                 Ok(())
             }
@@ -398,7 +399,8 @@ impl ServerSession {
         let message = match &mut self.phase {
             Phase::Hello(_) | Phase::Closed(_) => None,
             Phase::GoAway(message, close) => {
-                let (message, close) = ((**message).clone(), close.clone());
+                let message = (**message).clone();
+                let close = close.clone();
                 self.close(close);
                 Some(message)
             }
@@ -435,7 +437,8 @@ impl ServerSession {
                 if let (Some(ToAgent::Begin(begin)), Some(permit)) = (&message, &mut self.permit)
                     && !permit.used
                 {
-                    (permit.used, permit.until) = (true, now.saturating_add(limits::push_deadline_ms(begin.bytes)));
+                    permit.used = true;
+                    permit.until = now.saturating_add(limits::push_deadline_ms(begin.bytes));
                 }
                 message
             } else {
@@ -444,8 +447,8 @@ impl ServerSession {
                 let applied = lanes.config.serial_in_use(fleet);
                 let message = lanes.members.poll(now, fleet, applied, urgent);
                 for set in lanes.members.take_too_large() {
-                    let (code, message) =
-                        (rejection::TOO_LARGE.to_owned(), "the member set exceeds the size limit".to_owned());
+                    let code = rejection::TOO_LARGE.to_owned();
+                    let message = "the member set exceeds the size limit".to_owned();
                     self.events.push(Event::MembersRefused { set: set.to_string(), code, message });
                 }
                 message
@@ -468,7 +471,8 @@ impl ServerSession {
         if now < self.next_heartbeat {
             return None;
         }
-        (self.next_heartbeat, self.heartbeat_waits) = (now.saturating_add(self.heartbeat_ms), false);
+        self.next_heartbeat = now.saturating_add(self.heartbeat_ms);
+        self.heartbeat_waits = false;
         let (Some(fleet), Some(lanes)) = (fleet, &self.lanes) else {
             return Some(ToAgent::Heartbeat(Heartbeat::default()));
         };

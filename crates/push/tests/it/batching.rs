@@ -78,7 +78,9 @@ impl Pair {
     /// Passes every ready message to the agent and returns them.
     fn send(&mut self, fleet: &mut Fleet) -> Vec<Down> {
         let messages: Vec<ControllerMessage> = std::iter::from_fn(|| self.server.poll(self.now, fleet)).collect();
-        messages.iter().for_each(|message| self.step_agent(agent_session::Input::Received(message.clone())));
+        for message in messages.iter() {
+            self.step_agent(agent_session::Input::Received(message.clone()));
+        }
         messages.into_iter().filter_map(|message| message.message).collect()
     }
 
@@ -162,7 +164,9 @@ fn a_batch_is_encoded_once_for_all_agents_in_the_same_state() {
             other => panic!("{other:?}"),
         };
         assert_eq!((messages.len(), messages.iter().map(address).collect::<BTreeSet<_>>().len()), (20, encodings));
-        pairs.iter_mut().for_each(|pair| assert_eq!(pair.settle(&mut fleet), (0, 1)));
+        for pair in pairs.iter_mut() {
+            assert_eq!(pair.settle(&mut fleet), (0, 1));
+        }
     }
 }
 

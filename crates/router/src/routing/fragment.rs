@@ -104,7 +104,8 @@ impl<F> Fragment<F> {
     pub fn new(name: impl Into<Name>, claims: Claims, payload: F) -> Fragment<F> {
         let mut builder = Builder { patterns: PatternCompiler::new(FRAGMENT_PATTERN_BYTES_MAX), unbuilt: Vec::new() };
         let Claims { listeners, host, hostname, exclusive, trusted, grpc, matches } = claims;
-        let (mut sources, mut ranks): (Vec<Source>, Vec<u32>) = (Vec::with_capacity(1), Vec::new());
+        let mut sources: Vec<Source> = Vec::with_capacity(1);
+        let mut ranks: Vec<u32> = Vec::new();
         let mut rules = Vec::with_capacity(matches.len());
         for (claim, one) in matches.into_iter().enumerate() {
             let (path, conditions, built) = builder.rule(claim, &one);

@@ -110,7 +110,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         budget: &MatchBudget,
         access: impl Fn(&Fragment<F>, usize) -> Option<Access>,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
-        let access = |entry: &Entry<F>| access(&entry.fragment, entry.claim()).filter(|_| entry.rule().built);
+        let access = |entry: &Entry<F>| if entry.rule().built { access(&entry.fragment, entry.claim()) } else { None };
         self.select(&Request::new(method, path, headers, query, budget), |selected, other| {
             ["", selected.namespace()].contains(&other.namespace())
                 && access(selected).is_none_or(|ours| access(other).is_some_and(|theirs| ours.includes(&theirs)))

@@ -142,7 +142,8 @@ impl<F> Entry<F> {
 
     /// Locates the match in the path of `written`. `merged` is given if it selected the route.
     pub(crate) fn found(&self, written: &Request<'_>, merged: Option<&Request<'_>>) -> Found<'_, F> {
-        let (rule, path) = (self.rule(), written.path());
+        let rule = self.rule();
+        let path = written.path();
         let captures = rule.pattern().map(|pattern| captures(pattern, written, merged));
         let covered = match &rule.path {
             PathRule::Prefix(prefix) if **prefix != *"/" => match merged.map(Request::path) {
@@ -157,9 +158,12 @@ impl<F> Entry<F> {
     /// Keys should be unique within a host. If not, names break the tie so that all proxies agree.
     pub(crate) fn order(&self, other: &Entry<F>) -> Ordering {
         let keys = self.fragment.key(self.claim()).cmp(&other.fragment.key(other.claim()));
-        keys.then_with(|| match Arc::ptr_eq(&self.fragment, &other.fragment) {
-            true => Ordering::Equal,
-            false => self.fragment.decoded_name().cmp(&other.fragment.decoded_name()),
+        keys.then_with(|| {
+            if Arc::ptr_eq(&self.fragment, &other.fragment) {
+                Ordering::Equal
+            } else {
+                self.fragment.decoded_name().cmp(&other.fragment.decoded_name())
+            }
         })
         .then(self.claim.cmp(&other.claim))
     }

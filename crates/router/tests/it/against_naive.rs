@@ -183,7 +183,9 @@ fn step() -> impl Strategy<Value = (FragmentName, Option<Claims>)> {
     (0u8..5, prop_oneof![domain(), Just(Domain::any())], claims).prop_map(|(object, host, claims)| {
         let namespace = format!("n{}", object % 2);
         let claims = claims.map(|(listeners, mut matches, hostname, exclusive)| {
-            matches.iter_mut().for_each(|one| one.key.tie.0.clone_from(&namespace));
+            for one in matches.iter_mut() {
+                one.key.tie.0.clone_from(&namespace);
+            }
             let hostname = hostname.filter(|hostname| *hostname != host && host.includes(hostname));
             Claims {
                 listeners,

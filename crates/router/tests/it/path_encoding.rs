@@ -256,7 +256,7 @@ proptest! {
         let path: String = guard.chars().enumerate().map(|(i, character)| {
             let inside = escape > 0;
             escape = if character == '%' { 2 } else { escape.saturating_sub(1) };
-            let escapes = !inside && !"/%".contains(character) && picks >> (i % 64) & 1 == 1;
+            let escapes = !inside && !"/%".contains(character) && (picks >> (i % 64)) & 1 == 1;
             if escapes { spelled(character, 1) } else { character.to_string() }
         }).collect();
         // A literal space is invalid in a request path.
@@ -281,7 +281,7 @@ proptest! {
     #[test]
     fn escaping_what_needs_no_escape_changes_nothing(plain in "(/[a-zA-Z0-9_~-]{1,4}){1,4}", picks in any::<u64>()) {
         let spelled: String = plain.bytes().enumerate().map(|(i, byte)| {
-            let escape = byte != b'/' && picks >> (i % 64) & 1 == 1;
+            let escape = byte != b'/' && (picks >> (i % 64)) & 1 == 1;
             if escape { format!("%{byte:02x}") } else { char::from(byte).to_string() }
         }).collect();
         prop_assert_eq!(normalize(&spelled).map(String::from), Ok(plain.clone()));

@@ -115,7 +115,8 @@ impl Controller {
         else {
             return error;
         };
-        let find = NoLeader::find(cluster, self.pod.as_deref().filter(|_| is_follower));
+        let follower = if is_follower { self.pod.as_deref() } else { None };
+        let find = NoLeader::find(cluster, follower);
         let Ok(Some(cause)) = tokio::time::timeout(DIAGNOSIS_TIMEOUT, find).await else { return error };
         if self.no_leader.replace(cause) != Some(cause) && self.is_announced {
             print_note(&format!("# {}; waiting for a leader", cause.summary()));

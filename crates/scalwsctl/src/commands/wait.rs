@@ -40,7 +40,9 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
         return Ok(FAILED);
     }
     // Otherwise a wait for a misspelled name would succeed.
-    if let Some(object) = object.filter(|_| response.objects == response.unserved) {
+    if response.objects == response.unserved
+        && let Some(object) = object
+    {
         let Some(why) = why::fetch(&mut controller, &object).await? else { return Ok(FAILED) };
         if why.object.served == Some(Served::NotOurs) {
             let reason = why.object.not_ours.unwrap_or_default();
@@ -71,7 +73,8 @@ fn request(arguments: &WaitArguments, default_namespace: &str) -> Result<(WaitRe
     let object = reference::object(object, request.namespace.as_deref(), default_namespace)?;
     let mut parts = object.split('/').map(str::to_owned);
     request.kinds.extend(parts.next());
-    (request.namespace, request.name) = (parts.next(), parts.next());
+    request.namespace = parts.next();
+    request.name = parts.next();
     Ok((request, Some(object)))
 }
 

@@ -47,7 +47,8 @@ pub(super) async fn fetch(controller: &mut Controller, object: &str) -> Result<O
 
 /// Renders the one-line summary.
 fn headline(why: &Why, paint: Paint) -> String {
-    let (all, without) = (why.agents.len(), why.agents.iter().filter(|at| !at.live).count());
+    let all = why.agents.len();
+    let without = why.agents.iter().filter(|at| !at.live).count();
     let summary = match why.object.served {
         _ if why.stale_reason.is_some() => paint.warn("UNCERTAIN"),
         _ if why.live => paint.good(&format!("live on {all} of {all} proxies")),

@@ -29,7 +29,8 @@ impl<'a> Explainer<'a> {
         });
         let (name, body, origin) = listeners
             .min_by_key(|(name, body, _)| {
-                let (public, wanted) = (body.options.public_port.unwrap_or(name.port), port.unwrap_or(default_port));
+                let public = body.options.public_port.unwrap_or(name.port);
+                let wanted = port.unwrap_or(default_port);
                 (public != wanted, name.port != wanted, public != default_port)
             })
             .ok_or_else(|| Outcome::closed(format!("the fleet has no listener for {scheme}")))?;

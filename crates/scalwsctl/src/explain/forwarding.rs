@@ -77,7 +77,8 @@ impl Pool<'_> {
     }
 
     fn forward_outcome(&self, host: &str, target: &str, instead_of: Option<Outcome>) -> Outcome {
-        let (pool, endpoints) = (self.name.clone(), self.endpoints.clone());
+        let pool = self.name.clone();
+        let endpoints = self.endpoints.clone();
         Outcome::Forward {
             pool,
             endpoints,

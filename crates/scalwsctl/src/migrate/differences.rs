@@ -214,7 +214,8 @@ fn service(ingress: &NginxIngress, at: &Location<'_>) -> Option<NamespacedName> 
 }
 
 fn claims(ingress: &NginxIngress) -> Vec<(Claim<'_>, NamespacedName)> {
-    let (created, key) = (ingress.object.metadata.creation_timestamp, ingress.key());
+    let created = ingress.object.metadata.creation_timestamp;
+    let key = ingress.key();
     let paths =
         ingress.locations().map(|at| ((created, at.host, Some((at.path, at.rule.path_type == "Exact"))), key.clone()));
     let mut claims = Vec::from_iter(paths);

@@ -36,7 +36,8 @@ const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_F
 
 /// Builds the report for the inventory with `plan` applied. `acme` switches ACME on.
 pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool) -> Result<Report> {
-    let (values, mut setting_remarks) = (plan.values.clone(), plan.settings.clone());
+    let values = plan.values.clone();
+    let mut setting_remarks = plan.settings.clone();
     let settings: ProxySettings = serde_json::from_value(values["fleet"]["settings"].clone())?;
     let Ingresses { selected, invalid, mut left_out } = nginx.converted_ingresses(inventory, plan);
     let unrendered = nginx.unrendered(inventory, &mut left_out);

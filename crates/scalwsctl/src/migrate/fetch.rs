@@ -27,7 +27,8 @@ pub(super) fn inventory(arguments: &MigrateArguments) -> Result<Inventory> {
 }
 
 async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
-    let (kubeconfig, context) = (arguments.kubeconfig.clone(), arguments.context.clone());
+    let kubeconfig = arguments.kubeconfig.clone();
+    let context = arguments.context.clone();
     let at = TargetArguments { kubeconfig, context, ..TargetArguments::default() };
     let cluster = Cluster::open(&at).await.map_err(|error| AmbiguousTarget(error.to_string()))?;
     let mut fetch = Fetch { cluster, inventory: Inventory::default() };
@@ -95,7 +96,8 @@ impl Fetch {
         wanted.retain(|id| self.inventory.is_unavailable(id));
         let cluster = &self.cluster;
         let requests = wanted.into_iter().map(|id| async move {
-            let (kind, key) = (id.kind().as_str().to_ascii_lowercase(), id.key());
+            let kind = id.kind().as_str().to_ascii_lowercase();
+            let key = id.key();
             (cluster.get(&format!("/api/v1/namespaces/{}/{kind}s/{}", key.namespace, key.name)).await, id)
         });
         let mut responses = stream::iter(requests).buffer_unordered(CONCURRENCY);

@@ -62,8 +62,10 @@ pub(super) fn releases(file: &str, document: &Value, documents: &[(String, Value
 }
 
 fn flux(file: &str, object: &Value, documents: &[(String, Value)]) -> Release {
-    let (spec, name) = (&object["spec"], text(&object["metadata"]["name"]));
-    let (template, target) = (&spec["chart"]["spec"], text(&spec["targetNamespace"]));
+    let spec = &object["spec"];
+    let name = text(&object["metadata"]["name"]);
+    let template = &spec["chart"]["spec"];
+    let target = text(&spec["targetNamespace"]);
     let source = |wanted: &Value| {
         let is_wanted = |it: &&Value| it["kind"] == wanted["kind"] && it["metadata"]["name"] == wanted["name"];
         documents.iter().map(|(_, document)| document).find(is_wanted).map_or(&Value::Null, |it| &it["spec"])
@@ -185,7 +187,9 @@ impl Release {
     /// Returns the objects of the ingress-nginx chart that `migrate` reads: the workload with its flags, the
     /// IngressClass and the ConfigMaps.
     pub(super) fn ingress_nginx_objects(&self) -> Vec<Value> {
-        let (values, controller, namespace) = (&self.values, &self.values["controller"], &self.namespace);
+        let values = &self.values;
+        let controller = &self.values["controller"];
+        let namespace = &self.namespace;
         let default_name = if self.name.contains(CHART) { self.name.clone() } else { format!("{}-{CHART}", self.name) };
         let name = values["fullnameOverride"].as_str().filter(|name| !name.is_empty()).unwrap_or(&default_name);
         let metadata = |suffix: &str| json!({ "namespace": namespace, "name": format!("{name}-{suffix}") });
@@ -257,14 +261,17 @@ fn find_ingresses<'a>(values: &'a Value, in_ingress: bool, found: &mut Vec<Optio
         }
         Value::Object(map) => {
             let before = found.len();
-            let describes_one = in_ingress && INGRESS_KEYS.iter().any(|key| map.contains_key(*key));
-            for (key, value) in map.iter().filter(|_| !describes_one) {
+            if in_ingress && INGRESS_KEYS.iter().any(|key| map.contains_key(*key)) {
+                found.push(class(values, &values["annotations"]));
+                return;
+            }
+            for (key, value) in map {
                 let key = key.to_ascii_lowercase();
                 let is_ingress = key.ends_with("ingress") || key.ends_with("ingresses");
                 let is_entry = in_ingress && INGRESS_KEYS.iter().any(|key| value.get(key).is_some());
                 find_ingresses(value, is_ingress || is_entry, found);
             }
-            if describes_one || (in_ingress && values["enabled"] == true && found.len() == before) {
+            if in_ingress && values["enabled"] == true && found.len() == before {
                 found.push(class(values, &values["annotations"]));
             }
         }

@@ -54,7 +54,8 @@ pub(super) fn references(ingress: &NginxIngress) -> Vec<(ObjectId, Need)> {
 pub(super) fn placeholder(id: &ObjectId, needs: &BTreeSet<Need>) -> Result<Value> {
     let metadata = json!({ "namespace": id.key().namespace, "name": id.key().name });
     let mut object = json!({ "apiVersion": "v1", "kind": id.kind().as_str(), "metadata": metadata });
-    let (mut ports, mut hosts) = (Vec::new(), Vec::new());
+    let mut ports = Vec::new();
+    let mut hosts = Vec::new();
     for (need, spare) in needs.iter().zip((1..=u16::MAX).rev()) {
         match need {
             Need::Port(PortRef { name, number: 0 }) => ports.push(json!({ "name": name, "port": spare })),

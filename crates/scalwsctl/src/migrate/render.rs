@@ -136,7 +136,8 @@ fn groups(report: &Report, result: Compatibility, wide: bool, paint: Paint) -> S
 fn unrendered(report: &Report) -> String {
     let entry = |release: &Unrendered| {
         let others = if release.has_other_values { "; add its values from other files or objects" } else { "" };
-        let (reference, command) = (sanitize(&release.reference), sanitize(&release.command));
+        let reference = sanitize(&release.reference);
+        let command = sanitize(&release.command);
         format!("  {reference}: {} Ingresses in its values{others}\n    {command}\n", release.ingresses)
     };
     report.unrendered.iter().map(entry).collect()
@@ -167,7 +168,8 @@ fn summary(report: &Report) -> String {
     let others = others
         .chain((open != [0, 0]).then(|| format!("need a decision: {} Ingresses, {} settings\n", open[0], open[1])));
     let in_releases = report.unrendered.iter().map(|release| release.ingresses).filter(|count| *count > 0);
-    let (count, releases) = (in_releases.clone().sum::<usize>(), in_releases.count());
+    let count = in_releases.clone().sum::<usize>();
+    let releases = in_releases.count();
     let others = others
         .chain((count > 0).then(|| format!("not examined: about {count} Ingresses in {releases} Helm releases\n")));
     format!(

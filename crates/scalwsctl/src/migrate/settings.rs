@@ -119,7 +119,10 @@ impl Converter {
             // An annotation's difference also applies to its global default.
             let like =
                 annotations::entry(key.trim_start_matches("global-")).filter(|entry| !entry.difference.is_empty());
-            if let Some(entry) = like.filter(|_| keys::parse_bool(&text) != Some(false) && key != "service-upstream") {
+            if keys::parse_bool(&text) != Some(false)
+                && key != "service-upstream"
+                && let Some(entry) = like
+            {
                 self.remark(Differs, key, format!("now {path}: {}", entry.difference));
             }
         }
@@ -194,8 +197,8 @@ impl Converter {
 
     /// Converts the size limits of headers. A size outside the allowed range becomes the nearest allowed one.
     fn header_sizes(&mut self) {
-        let (of_request, of_response) =
-            ((1024_u32, ClientLimits::HEAD_BYTES_MAX), (64_u32 << 10, RESPONSE_HEAD_BYTES_MAX));
+        let of_request = (1024_u32, ClientLimits::HEAD_BYTES_MAX);
+        let of_response = (64_u32 << 10, RESPONSE_HEAD_BYTES_MAX);
         for (key, path, syntax, (least, most)) in [
             ("large-client-header-buffers", "clients.maxHeaderBytes", Syntax::Buffers, of_request),
             ("proxy-buffer-size", "ingress.defaults.proxyBufferSizeBytes", Syntax::Size, of_response),
@@ -225,7 +228,9 @@ impl Converter {
     /// Converts gzip and brotli. They share one list of types and one minimum length, so each gets the wider of both.
     fn compression(&mut self) {
         let defaults = CompressionSettings::default();
-        let (mut encodings, mut types, mut lengths) = (Vec::new(), Vec::new(), Vec::new());
+        let mut encodings = Vec::new();
+        let mut types = Vec::new();
+        let mut lengths = Vec::new();
         for (encoding, switch, types_key, length_key) in [
             ("br", "enable-brotli", "brotli-types", "brotli-min-length"),
             ("gzip", "use-gzip", "gzip-types", "gzip-min-length"),
@@ -276,7 +281,8 @@ impl Converter {
             .map(|key| self.is_on(key, "accessLogFormat"))
             .contains(&true);
         self.take("log-format-escape-json", "accessLogFormat");
-        let own = self.take("log-format-upstream", "accessLogFormat").filter(|_| !off);
+        let written = self.take("log-format-upstream", "accessLogFormat");
+        let own = if off { None } else { written };
         let (format, fields) = match &own {
             Some(format) if format.trim_start_matches('\'').starts_with('{') => ("JSON", "JSON with fixed field names"),
             _ => ("IngressNginx", "the default format of ingress-nginx"),
@@ -328,7 +334,8 @@ impl Converter {
     }
 
     fn default_objects(&mut self) {
-        let (flag, path) = ("--default-ssl-certificate", "tls.defaultCertificate");
+        let flag = "--default-ssl-certificate";
+        let path = "tls.defaultCertificate";
         if let Some(name) = self.take(flag, path) {
             if let Some(secret) = named(&name, FLEET.0).filter(|secret| &*secret.namespace != FLEET.0) {
                 let message = format!(
@@ -340,7 +347,8 @@ impl Converter {
             }
             self.set(path, name);
         }
-        let (flag, path) = ("--default-backend-service", "defaultBackend.serviceName");
+        let flag = "--default-backend-service";
+        let path = "defaultBackend.serviceName";
         if let Some(name) = self.take(flag, path) {
             self.set(path, name.rsplit('/').next());
             let fix = "deploy it there, or create an ExternalName Service for";

@@ -27,7 +27,8 @@ fn key(entry: &str) -> Option<String> {
     let quoted = ['"', '\''].into_iter().find_map(|quote| Some((quote, entry.strip_prefix(quote)?)));
     let text = quoted.map_or(Some(entry), |(quote, rest)| rest.strip_suffix(quote))?;
     let ends_token = |c: char| quoted.map_or(c.is_whitespace() || c == ';', |(quote, _)| c == quote);
-    let (mut key, mut characters) = (String::new(), text.chars());
+    let mut key = String::new();
+    let mut characters = text.chars();
     while let Some(c) = characters.next() {
         match c {
             '\\' => match characters.next()? {

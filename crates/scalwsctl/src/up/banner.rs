@@ -28,8 +28,8 @@ pub async fn print(plan: &Plan, controller: &mut Controller) {
     let failures: Vec<_> = fleets.iter().flat_map(|fleet| &fleet.agents).flat_map(|agent| &agent.refused).collect();
     for row in rows.iter_mut().flatten().take(MAX_ROWS) {
         let transport = if row.kind == ObjectKind::UdpRoute { "udp" } else { "tcp" };
-        let (reference, listener) =
-            (format!("{}/{}", row.kind, row.object), format!("listener/{transport}/{}", port(plan, row)));
+        let reference = format!("{}/{}", row.kind, row.object);
+        let listener = format!("listener/{transport}/{}", port(plan, row));
         let object = objects.iter().find(|object| object.reference == reference);
         if let Some(object) = object.filter(|object| object.health() == Health::Refused || object.is_not_ours()) {
             object.word().clone_into(&mut row.backend);
@@ -45,7 +45,8 @@ pub async fn print(plan: &Plan, controller: &mut Controller) {
 /// Counts the objects with findings, and names those with a class of another controller or a port that is not open.
 fn warnings(objects: &[ObjectStatus]) -> Vec<String> {
     let count = |health| objects.iter().filter(|object| object.health() == health).count();
-    let (refused, degraded) = (count(Health::Refused), count(Health::Degraded));
+    let refused = count(Health::Refused);
+    let degraded = count(Health::Degraded);
     let counts =
         (refused + degraded > 0).then(|| format!("{refused} refused, {degraded} degraded; see `scalwsctl status`."));
     let named = objects.iter().filter_map(|object| {

@@ -40,7 +40,8 @@ impl Enrollment {
         ca_dir::create(directory, "ScalWS local CA", SystemTime::now(), CA_LIFETIME)?;
         let ca = ca_dir::read(directory)?;
         let reserved = [reserve_port()?, reserve_port()?];
-        let (enroll, push) = (reserved[0].local_addr()?, reserved[1].local_addr()?);
+        let enroll = reserved[0].local_addr()?;
+        let push = reserved[1].local_addr()?;
         Ok(Enrollment { ca, directory: directory.to_owned(), enroll, push, _reserved: reserved })
     }
 

@@ -105,7 +105,8 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     let (mut reader, mut accepted) = JournalReader::open(&journal).with_context(|| journal.display().to_string())?;
     let startup = Startup::begin(&options.volume, &reader).await;
     if startup.quarantine.is_none() {
-        (reader, accepted) = (JournalReader::empty(&journal), None);
+        reader = JournalReader::empty(&journal);
+        accepted = None;
     }
     let keys = Keys::Directory(options.volume.join(KEYS_DIR));
     let rules = AddressRules::for_this_host(common.allow_loopback);

@@ -448,7 +448,8 @@ impl Reservation {
     /// Charges the client and the namespace of this reservation for a socket that outlives their connection.
     pub(super) fn charge_closing_socket(&self) -> Charge {
         let Holder { budget, namespace, state, .. } = &*self.holder;
-        let (namespace, client) = (namespace.load(Ordering::Relaxed), state.lock().client);
+        let namespace = namespace.load(Ordering::Relaxed);
+        let client = state.lock().client;
         let backend = (namespace != 0).then(|| BackendId::of_namespace(namespace));
         Charge::new(budget, Cost::CLIENT_CONNECTION, Activity::Request(backend), client)
     }

@@ -155,7 +155,9 @@ impl Budget {
             holders.extend(registry.lock().holders());
         }
         // What evicted charges have added since is about to be freed too, and must not cost others their requests.
-        holders.iter().for_each(|holder| holder.update_releasing());
+        for holder in holders.iter() {
+            holder.update_releasing();
+        }
         let used = remaining();
         if used <= limit {
             return;
@@ -222,7 +224,9 @@ mod tests {
         for budget in [budget(1 << 30, 10), budget(10 * Cost::CLIENT_CONNECTION.bytes, 1_000)] {
             let mut charges: Vec<_> = (0..10).map(|_| budget.accept([192, 0, 2, 1].into())).collect();
             // Each is expected to free a connection to its backend too.
-            charges.iter().for_each(|charge| charge.set_backend(BackendId::new("a", "a")));
+            for charge in charges.iter() {
+                charge.set_backend(BackendId::new("a", "a"));
+            }
             let _pinned = budget.pin(Cost { bytes: 5 * Cost::CLIENT_CONNECTION.bytes, descriptors: 5 });
             charges.retain(|charge| !charge.is_evicted());
             assert!(charges.len() > 5);

@@ -65,7 +65,8 @@ impl MirrorRequest<'_> {
         *copy.headers_mut() = original.headers().clone();
         copy.headers_mut().extend(self.headers);
         origin.mark_subrequest(copy.headers_mut());
-        let (pool, slots) = (Arc::clone(&self.mirror.pool), Arc::clone(&self.mirror.slots));
+        let pool = Arc::clone(&self.mirror.pool);
+        let slots = Arc::clone(&self.mirror.slots);
         let start = move |body| drop(budget::spawn(send(pool, slots, copy.map(|()| body))));
         if self.mirror.config.without_body {
             start(Bytes::new());

@@ -150,7 +150,8 @@ impl<'a> ForwardContext<'a> {
         plan: &mut Plan<'_>,
         record: &mut RequestRecord,
     ) -> Result<(), SendError> {
-        let (forward, options) = (self.forward, self.forward.options());
+        let forward = self.forward;
+        let options = self.forward.options();
         // Templates refer to the original request, so expand them before modifying it.
         let info = origin.request_info(head, self.path, self.captures, self.budget);
         let share = forward.share_changes(plan.destination.share);
@@ -246,13 +247,16 @@ impl<'a> ForwardContext<'a> {
         let head = copies * headers::request_memory(request.uri(), request.headers());
         let _memory = self.charge.reserve_head(head + self.admission.memory() + self.budget.used() as u64);
         let progress = record.progress.clone();
-        let (progress, deadline) = (progress.as_deref(), plan.deadline);
+        let progress = progress.as_deref();
+        let deadline = plan.deadline;
         // HTTP/2 pools always stream: a gRPC client may wait for a response before ending its request.
         if progress.is_some() && !stream_request && pool.protocol != UpstreamProtocol::H2 {
             // Boxed to keep the future small for requests without a body.
             Box::pin(buffer(request, &pool.account, deadline)).await?;
         }
-        let (strategy, retry, head_bytes) = (plan.destination.strategy, &options.retry, options.head_bytes);
+        let strategy = plan.destination.strategy;
+        let retry = &options.retry;
+        let head_bytes = options.head_bytes;
         let peer = Arc::clone(&record.peer);
         let client = Some(Client { address: origin.client, pinned: &peer.pinned });
         let retries = *retries;

@@ -95,7 +95,7 @@ impl UpgradeRequest {
         response: Response<ReceivedBody>,
         idle_ms: u64,
     ) -> Response<ResponseBody> {
-        let protocols = self.accepted(response.headers()).filter(|_| is_request_sent(&in_flight.record));
+        let protocols = if is_request_sent(&in_flight.record) { self.accepted(response.headers()) } else { None };
         let Some((protocols, member)) = protocols.zip(in_flight.lease.http1_connection()) else {
             in_flight.record.set_reason("the 101 response from the upstream does not match the request");
             return local_response(in_flight.record, StatusCode::BAD_GATEWAY);

@@ -50,7 +50,8 @@ impl Proxy {
     /// Creates a proxy with an empty configuration.
     pub fn new(telemetry: Telemetry, budget: Arc<Budget>, drain_timeout: Duration) -> Arc<Proxy> {
         let connections = OpenConnections::new(telemetry.metrics.connections_active.clone());
-        let (snapshot, reloads) = (ArcSwap::default(), watch::Sender::new(()));
+        let snapshot = ArcSwap::default();
+        let reloads = watch::Sender::new(());
         Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry: Arc::new(telemetry), connections, budget })
     }
 

@@ -12,7 +12,8 @@ const BYTES_MAX: usize = 64 * 1024;
 
 /// Returns the ClientHello and all bytes consumed. Writes nothing except an alert for an invalid message.
 pub(super) async fn read(stream: &mut MeteredStream) -> io::Result<(Accepted, Vec<u8>)> {
-    let (mut acceptor, mut taken) = (Acceptor::default(), Vec::new());
+    let mut acceptor = Acceptor::default();
+    let mut taken = Vec::new();
     while taken.len() < BYTES_MAX {
         poll_fn(|cx| stream.lock().poll_read_ready(cx)).await?;
         match acceptor.read_tls(&mut TeeReader { stream, taken: &mut taken }) {

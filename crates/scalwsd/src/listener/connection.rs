@@ -123,7 +123,8 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         shutdown_requested: Notify::new(),
         _open: open,
     });
-    let (handler, stopped) = (Handler { proxy, accepted_by, draining: stop.clone() }, stopped(&mut stop));
+    let handler = Handler { proxy, accepted_by, draining: stop.clone() };
+    let stopped = stopped(&mut stop);
     let result = match version {
         Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, &charge, limits, stopped).await,
         Version::Http2 => {

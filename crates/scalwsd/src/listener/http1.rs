@@ -81,7 +81,9 @@ async fn serve_requests(
         stopped.await;
         sleep(KEEP_ALIVE_GRACE).await;
     }));
-    let (mut timer, mut is_in_head, mut is_subscribed) = (pin!(sleep(limits.header_timeout())), true, false);
+    let mut timer = pin!(sleep(limits.header_timeout()));
+    let mut is_in_head = true;
+    let mut is_subscribed = false;
     loop {
         let next_head = poll_fn(|cx| {
             if let Poll::Ready(head) = connection.poll_head(cx, limits.head_bytes, head::parse_request) {
@@ -139,7 +141,8 @@ async fn exchange(
         let handling = pin!(handler.handle(peer, charge, &mut head, ReceivedBody::http1(body), framing.err()));
         while_connected(connection, handling).await?
     };
-    let (mut out, watched) = (Vec::new(), connection.clone());
+    let mut out = Vec::new();
+    let watched = connection.clone();
     let is_readable = connection.begin_response(&mut out);
     if let ResponseBody::Upgrade(_) = response.body() {
         memory.resize(Cost::REQUEST_BYTES + Cost::PIPE_BYTES);
@@ -169,7 +172,8 @@ async fn respond(
     client: &Client,
     is_persistent: bool,
 ) -> anyhow::Result<Next> {
-    let (status, length) = (response.status(), response.body().size_hint().exact());
+    let status = response.status();
+    let length = response.body().size_hint().exact();
     let has_body = head::has_body(&client.method, status);
     let framing = match length {
         _ if !has_body => length_without_body(response, &client.method).map(Framing::Length),
@@ -189,7 +193,8 @@ async fn respond(
     // A short body is copied behind the head.
     out.reserve(HEAD_CAPACITY + length.unwrap_or(0).min(4096) as usize);
     encode::response(out, response, client.version, framing);
-    let Some(framing) = framing.filter(|_| has_body) else {
+    let body_framing = if has_body { framing } else { None };
+    let Some(framing) = body_framing else {
         connection.write_out(out).await?;
         return Ok(client.next(keep_alive));
     };

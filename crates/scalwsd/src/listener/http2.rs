@@ -81,8 +81,10 @@ pub(super) async fn serve(
         }
     });
     // Streams run in this task, so that the responses that become ready together share one write.
-    let (mut streams, mut timer) = (FuturesUnordered::new(), pin!(sleep(limits.keep_alive_timeout())));
-    let (mut is_idle, mut is_closing) = (true, false);
+    let mut streams = FuturesUnordered::new();
+    let mut timer = pin!(sleep(limits.keep_alive_timeout()));
+    let mut is_idle = true;
+    let mut is_closing = false;
     let mut is_multiplexing = false;
     let mut have_streams_run = true;
     poll_fn(|cx| {
@@ -123,7 +125,8 @@ pub(super) async fn serve(
         }
         if !is_closing && (is_expired || shutdown.as_mut().poll(cx).is_ready()) {
             connection.graceful_shutdown();
-            (is_idle, is_closing) = (false, true);
+            is_idle = false;
+            is_closing = true;
             cx.waker().wake_by_ref();
         }
         Poll::Pending

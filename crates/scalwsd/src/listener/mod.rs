@@ -101,7 +101,8 @@ impl Listeners {
             Sockets::Keeper(keeper) => keeper.listen(transport, name.port).await?,
             Sockets::Own => process::sockets::bind(transport, name.port).map_err(bind_error)?,
         };
-        let (proxy, (stop, stopping)) = (Arc::clone(&self.proxy), watch::channel(false));
+        let proxy = Arc::clone(&self.proxy);
+        let (stop, stopping) = watch::channel(false);
         let accepting = match name.transport {
             Transport::Tcp => {
                 let listener = TcpListener::from_std(StdListener::from(socket)).map_err(bind_error)?;
@@ -181,7 +182,8 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                 }
                 let Some(accepted_by) = proxy.snapshot.load().listeners.get(&name).cloned() else { continue };
                 proxy.metrics().connections.inc();
-                let (open, stop) = (proxy.connections.track(), stop.clone());
+                let open = proxy.connections.track();
+                let stop = stop.clone();
                 let accepted = Accepted {
                     client,
                     listener: name,

@@ -36,7 +36,7 @@ pub(crate) fn negotiate(settings: &Compression, request: &Parts) -> Option<Conte
             best = (Some(encoding), weight);
         }
     }
-    best.0.filter(|_| weight("identity").is_none_or(|identity| identity <= best.1))
+    if weight("identity").is_none_or(|identity| identity <= best.1) { best.0 } else { None }
 }
 
 /// Compresses an eligible response if the client accepts an `encoding` and the budget has room for the encoder.
@@ -52,7 +52,10 @@ pub(crate) fn apply(
     if !elements(response.headers(), VARY).any(|name| name == "*" || name.eq_ignore_ascii_case("accept-encoding")) {
         response.headers_mut().append(VARY, HeaderValue::from_static("Accept-Encoding"));
     }
-    let Some(encoding) = encoding.filter(|_| !response.body().is_end_stream()) else { return response };
+    if response.body().is_end_stream() {
+        return response;
+    }
+    let Some(encoding) = encoding else { return response };
     let Some(permit) = charge.reserve_encoder(Encoder::memory(encoding)) else { return response };
     let Ok(encoder) = Encoder::new(encoding) else { return response };
     let headers = response.headers_mut();

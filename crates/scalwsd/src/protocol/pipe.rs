@@ -69,7 +69,8 @@ pub(crate) async fn pipe(
     let (client_read, client_write) = tokio::io::split(client);
     let (member_read, member_write) = tokio::io::split(member);
     let activity = Activity { last_ms: AtomicU64::new(clock::now_ms()), closing: Notify::new() };
-    let (client, member) = (End::default(), End::default());
+    let client = End::default();
+    let member = End::default();
     let both = async {
         tokio::join!(
             copy((client_read, &client), (member_write, &member), &activity),
@@ -89,7 +90,8 @@ async fn copy(
     (mut writer, to): (impl AsyncWrite + Unpin, &End),
     activity: &Activity,
 ) {
-    let (mut buffer, mut discarded) = (vec![0; BUFFER], 0);
+    let mut buffer = vec![0; BUFFER];
+    let mut discarded = 0;
     while discarded <= LINGER_BYTES {
         let read = reader.read(&mut buffer).await.unwrap_or_else(|error| {
             // Many TLS clients close their half without `close_notify`.

@@ -174,7 +174,8 @@ impl Loader {
     /// # Errors
     /// Fails without changing anything if the configuration is rejected as a whole.
     pub async fn reload(self: &Arc<Self>, request: &ReloadRequest) -> Result<ReloadResponse, ReloadError> {
-        let (loader, request) = (Arc::clone(self), request.clone());
+        let loader = Arc::clone(self);
+        let request = request.clone();
         let reloading = tokio::spawn(async move { loader.run_reload(&request).await });
         // A panic aborts the process, so a join error means that the runtime is shutting down.
         reloading.await.unwrap_or_else(|why| Err(why.to_string().into()))
@@ -226,7 +227,8 @@ impl Loader {
     }
 
     fn update_status(&self, inner: &Inner) {
-        let (loaded, not_live) = (inner.loaded.clone(), inner.not_live());
+        let loaded = inner.loaded.clone();
+        let not_live = inner.not_live();
         self.status.store(Arc::new(Status { loaded, not_live, listening: inner.listeners.listening() }));
     }
 
@@ -323,7 +325,9 @@ impl Inner {
             let changes = run_blocking(|| reader.changes(&staged)).map_err(unreadable)?;
             let keys: Vec<Key> = changes.iter().map(|change| change.key.clone()).collect();
             self.load(changes.into_iter().map(|change| (change.key, change.body)).collect(), proxy)?;
-            keys.iter().for_each(|key| self.quarantine.release(key));
+            for key in keys.iter() {
+                self.quarantine.release(key);
+            }
             if let Source::Volume(reader) = &mut self.source {
                 reader.keep(staged);
             }
@@ -471,7 +475,8 @@ impl Inner {
     }
 
     fn not_live(&self) -> Vec<NotLive> {
-        let (listeners, quarantined) = (self.listeners.faults(), self.quarantine.faults());
+        let listeners = self.listeners.faults();
+        let quarantined = self.quarantine.faults();
         let mut all = list(self.state.faults().iter().chain(&self.unknown_kinds).chain(&listeners).chain(&quarantined));
         all.sort();
         all

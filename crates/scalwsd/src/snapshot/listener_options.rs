@@ -55,7 +55,7 @@ impl ListenerOptions {
     pub fn decorate<B>(&self, mut response: Response<B>, with_hsts: bool) -> Response<B> {
         let headers = response.headers_mut();
         self.response_headers.apply(headers);
-        if let Some(hsts) = self.hsts.as_ref().filter(|_| with_hsts) {
+        if with_hsts && let Some(hsts) = self.hsts.as_ref() {
             headers.entry(STRICT_TRANSPORT_SECURITY).or_insert_with(|| hsts.clone());
         }
         response

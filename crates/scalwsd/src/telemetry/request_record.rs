@@ -184,7 +184,8 @@ impl RequestRecord {
 
     /// Emits the access log line and the span.
     fn write(&self, sample: &Sample) {
-        let (id, agent) = (text(self.id.as_ref()), text(self.agent.as_ref()));
+        let id = text(self.id.as_ref());
+        let agent = text(self.agent.as_ref());
         let referer = text(self.nginx_fields.as_ref().and_then(|more| more.referer.as_ref()));
         let peer = Client::from(self.peer.client);
         let direct = peer.address == self.client;

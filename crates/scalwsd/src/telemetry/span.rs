@@ -28,7 +28,8 @@ pub(super) struct Tracer {
 
 impl Tracer {
     pub(super) fn spawn(settings: Settings, metrics: &Metrics) -> Tracer {
-        let (sampler, dropped) = (settings.sampler, metrics.spans_dropped.clone());
+        let sampler = settings.sampler;
+        let dropped = metrics.spans_dropped.clone();
         let queue = Queue::spawn(settings, move |spans| {
             dropped.inc_by(spans as u64);
         });
@@ -52,9 +53,12 @@ impl Context {
         let mut number = |digits: usize| {
             let field = fields.next().filter(|field| field.len() == digits)?;
             let lower_hex = field.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-            u128::from_str_radix(field, 16).ok().filter(|_| lower_hex)
+            if lower_hex { u128::from_str_radix(field, 16).ok() } else { None }
         };
-        let (version, trace, span, flags) = (number(2)?, number(32)?, number(16)?.try_into().ok()?, number(2)?);
+        let version = number(2)?;
+        let trace = number(32)?;
+        let span = number(16)?.try_into().ok()?;
+        let flags = number(2)?;
         // Later versions may have more fields.
         let known = version != 0xff && (version > 0 || fields.next().is_none());
         let valid = known && trace != 0 && span != 0 && lines.next().is_none();
@@ -73,7 +77,7 @@ pub(super) struct Span {
 impl Span {
     /// Joins or starts a trace and sets `traceparent` for the upstream. Returns `None` if it is not sampled.
     pub(super) fn begin(wanted: &config::Span, tracer: &Tracer, headers: &mut HeaderMap) -> Option<Span> {
-        let parent = Context::read(headers).filter(|_| !wanted.ignore_incoming);
+        let parent = if !wanted.ignore_incoming { Context::read(headers) } else { None };
         let span = rand::random::<u64>().max(1);
         if parent.is_none() {
             // The state belongs to another trace.

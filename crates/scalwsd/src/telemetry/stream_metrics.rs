@@ -66,8 +66,10 @@ impl Failures {
 
 impl StreamMetrics {
     pub(super) fn register(registry: &mut Registry) -> StreamMetrics {
-        let (streams, bytes) = (Family::<Labels<2>, Counter>::default(), Family::<Labels<2>, Counter>::default());
-        let (active, dropped) = (Family::<Labels<1>, Gauge>::default(), Family::<Labels<1>, Counter>::default());
+        let streams = Family::<Labels<2>, Counter>::default();
+        let bytes = Family::<Labels<2>, Counter>::default();
+        let active = Family::<Labels<1>, Gauge>::default();
+        let dropped = Family::<Labels<1>, Counter>::default();
         let flows_evicted = Counter::default();
         registry.register(
             "streams",

@@ -75,7 +75,8 @@ impl StreamRecord {
 
     /// Records that the stream will not be forwarded.
     pub(crate) fn set_refused(&mut self, error: &SendError) {
-        (self.status, self.why) = (error.status(), Some(error.to_string().into()));
+        self.status = error.status();
+        self.why = Some(error.to_string().into());
         // A share may name any status, but 200 stands for a forwarded stream.
         if self.status.is_success() {
             self.status = StatusCode::INTERNAL_SERVER_ERROR;

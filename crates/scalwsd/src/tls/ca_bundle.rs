@@ -72,7 +72,7 @@ impl CaBundle {
         let ParsedCaBundle { anchors, validities, intermediates, revocations, subjects } =
             ParsedCaBundle::from_pem(pem).map_err(|error| error.to_string())?;
         let fit = subjects.iter().map(|name| name.len() + 2).sum::<usize>() <= NAME_BYTES_MAX;
-        let names = subjects.iter().filter(|_| fit).map(|name| name.to_vec().into()).collect();
+        let names = if fit { subjects.iter().map(|name| name.to_vec().into()).collect() } else { Default::default() };
         let algorithms = provider.signature_verification_algorithms;
         let roots = CertificateDer::pem_slice_iter(pem).flatten().filter(|der| !intermediates.contains(der)).collect();
         Ok(CaBundle { anchors, roots, validities, intermediates, revocations, names, algorithms })

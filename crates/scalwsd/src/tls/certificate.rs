@@ -34,7 +34,8 @@ impl ResolvesServerCert for Candidates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let schemes = hello.signature_schemes();
         let supported = || self.0.iter().filter(|c| c.key.choose_scheme(schemes).is_some());
-        let name = hello.server_name().filter(|_| self.0.len() > 1).and_then(|name| ServerName::try_from(name).ok());
+        let name =
+            if self.0.len() > 1 { hello.server_name().and_then(|name| ServerName::try_from(name).ok()) } else { None };
         name.and_then(|name| supported().find(|c| is_valid_for(c, &name))).or_else(|| supported().next()).cloned()
     }
 }

@@ -119,7 +119,7 @@ impl ClientAuth {
         };
         let checked = chain.first().map(verify);
         let headers = headers(chain.first(), checked);
-        let verified = headers.subject.as_ref().filter(|_| checked == Some(Ok(())));
+        let verified = if checked == Some(Ok(())) { headers.subject.as_ref() } else { None };
         // The result holds for a connection, so it has its own budget.
         let fits = |wanted: &Pattern| {
             verified.is_some_and(|subject| wanted.is_match(subject.as_bytes(), &MatchBudget::default()) == Ok(true))
@@ -167,7 +167,7 @@ fn headers(leaf: Option<&CertificateDer<'_>>, checked: Option<Result<(), &str>>)
         subject: parsed.as_ref().and_then(|parsed| value(rfc4514(parsed.subject()))),
         issuer: parsed.as_ref().and_then(|parsed| value(rfc4514(parsed.issuer()))),
         pem: leaf.and_then(|leaf| value(escaped_pem(leaf))),
-        principal: parsed.as_ref().filter(|_| checked == Some(Ok(()))).map(principal),
+        principal: if checked == Some(Ok(())) { parsed.as_ref().map(principal) } else { None },
     }
 }
 

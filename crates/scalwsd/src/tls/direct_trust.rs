@@ -58,7 +58,8 @@ fn has_signed(
     leaf: &X509Certificate<'_>,
     algorithms: &[&dyn SignatureVerificationAlgorithm],
 ) -> bool {
-    let (message, signature) = (leaf.tbs_certificate.as_ref(), &*leaf.signature_value.data);
+    let message = leaf.tbs_certificate.as_ref();
+    let signature = &*leaf.signature_value.data;
     let key = SubjectPublicKeyInfoDer::from(root.public_key().raw);
     RawPublicKeyEntity::try_from(&key).is_ok_and(|key| {
         algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok())

@@ -38,7 +38,8 @@ fn last_first(parts: impl Iterator<Item = String>, separator: &str) -> String {
 }
 
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
-    let (oid, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
+    let oid = attribute.attr_type().to_id_string();
+    let value = attribute.attr_value();
     let short = TYPES.iter().find(|(known, _)| *known == oid).map(|(_, short)| *short);
     if let Some((short, text)) = short.zip(text(value)) {
         return format!("{short}={}", escaped(&text));

@@ -93,7 +93,8 @@ impl Pool {
         };
         let mut race = FuturesUnordered::from_iter([connect(Arc::clone(load.member()))]);
         // A member that was selected while stale may be a deleted pod, even if members turn current during the handshake.
-        let (mut joined, initial) = (0, self.active_fallback());
+        let mut joined = 0;
+        let initial = self.active_fallback();
         loop {
             let delay_ms = RACE_DELAY_MS << joined;
             let delay = tokio::time::sleep(Duration::from_millis(delay_ms));

@@ -57,7 +57,8 @@ pub(super) struct PendingAttempt<'a> {
 
 impl<'a> PendingAttempt<'a> {
     pub(super) fn begin(pool: &'a Pool, member: &Arc<Member>, progress: Option<&'a Progress>) -> PendingAttempt<'a> {
-        let (responses, began_ms) = (member.health().responses(), clock::now_ms());
+        let responses = member.health().responses();
+        let began_ms = clock::now_ms();
         let member = Arc::clone(member);
         PendingAttempt { pool, member, progress, responses, began_ms, failure: Some(Failure::Cancelled) }
     }
@@ -78,7 +79,8 @@ impl<'a> PendingAttempt<'a> {
         let is_grpc_error = response.headers().get("grpc-status").is_some_and(|status| status != "0");
         let is_readmitted = self.member.health().record_response(response.status().as_u16() >= 400 || is_grpc_error);
         if is_readmitted {
-            let (namespace, member) = (&*self.pool.account.namespace, self.member.address);
+            let namespace = &*self.pool.account.namespace;
+            let member = self.member.address;
             tracing::info!(namespace, %member, repeats = true, "ejected endpoint responded; readmitting it");
         }
     }
@@ -128,7 +130,9 @@ impl Pool {
         drop(next_comparison_ms);
         if is_ejected {
             self.outliers.ejections_for(attempt.failure).inc();
-            let (namespace, member, reason) = (&*self.account.namespace, member.address, attempt.failure.as_str());
+            let namespace = &*self.account.namespace;
+            let member = member.address;
+            let reason = attempt.failure.as_str();
             tracing::warn!(namespace, %member, reason, repeats = true, "endpoint does not respond; ejecting it");
         }
     }
@@ -137,7 +141,9 @@ impl Pool {
 /// Returns whether `member`, which has been failing since `since_ms`, may be ejected. If all members have failed in that
 /// time, the cause is the requests or something that the members share.
 fn may_eject(members: &[Arc<Member>], member: &Member, since_ms: u64) -> bool {
-    let (mut is_listed, mut ejected, mut has_healthy_peer) = (false, 0, false);
+    let mut is_listed = false;
+    let mut ejected = 0;
+    let mut has_healthy_peer = false;
     for other in members {
         let health = other.health();
         if std::ptr::eq(&**other, member) {

@@ -166,7 +166,9 @@ impl Attempts<'_> {
         let began_ms = clock::now_ms();
         let until_ms = (self.retry.within_ms > 0).then(|| began_ms + self.retry.within_ms);
         let is_idempotent = request.method().is_idempotent();
-        let (mut tried, mut left, mut fresh) = (Vec::new(), self.retries, false);
+        let mut tried = Vec::new();
+        let mut left = self.retries;
+        let mut fresh = false;
         loop {
             let (load, connection) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
@@ -229,7 +231,8 @@ impl Attempts<'_> {
 
     /// Waits for a random time between the base interval and a limit that doubles with each failed attempt.
     async fn back_off(&self, failures: usize) -> Result<(), SendError> {
-        let (base, factor) = (self.retry.backoff_ms, BACKOFF_FACTOR_MAX.min(1 << failures.min(8)));
+        let base = self.retry.backoff_ms;
+        let factor = BACKOFF_FACTOR_MAX.min(1 << failures.min(8));
         let end = Instant::now() + Duration::from_millis(rand::random_range(base..=base.saturating_mul(factor)));
         let deadline = self.deadline.filter(|deadline| *deadline <= end);
         tokio::time::sleep_until(deadline.unwrap_or(end)).await;
@@ -254,7 +257,8 @@ impl Attempts<'_> {
         connection: ConnectionChoice,
         observer: &mut impl AttemptObserver,
     ) -> (Result<UpstreamResponse, SendError>, Decision) {
-        let (key, limits) = (self.pool.connection_key(self.head_bytes), self.pool.reuse_limits());
+        let key = self.pool.connection_key(self.head_bytes);
+        let limits = self.pool.reuse_limits();
         let deadline = self.timeouts.attempt_deadline(self.deadline);
         let upgrade = request.headers().contains_key(UPGRADE);
         let pending = PendingAttempt::begin(self.pool, load.member(), self.progress);
@@ -287,7 +291,9 @@ impl Attempts<'_> {
         let copy = if self.may_resend(request) { request.body().try_clone() } else { None };
         let replayable = copy.is_some();
         // Buffering or an earlier attempt has already taken the body to its last stage.
-        if let Some(progress) = self.progress.filter(|_| !request.body().is_end_stream()) {
+        if !request.body().is_end_stream()
+            && let Some(progress) = self.progress
+        {
             progress.enter(Stage::Sending);
         }
         let mut timer = sender.timer.take();

@@ -99,7 +99,8 @@ impl From<io::Error> for SendFailure {
 
 impl From<h2::Error> for SendFailure {
     fn from(error: h2::Error) -> SendFailure {
-        let (is_malformed, is_unreachable) = (error.is_library(), error.get_io().is_some_and(is_unreachable));
+        let is_malformed = error.is_library();
+        let is_unreachable = error.get_io().is_some_and(is_unreachable);
         SendFailure { is_unreachable, ..SendFailure::new(BodyError::http(error), is_malformed) }
     }
 }
@@ -127,11 +128,13 @@ impl Sender {
         let mut out = Vec::with_capacity(HEAD_CAPACITY);
         encode::request(&mut out, request, framing);
         // A failed write is no error yet: the member may have responded before it closed the connection.
-        let (mut is_written, mut upload) = (true, None);
+        let mut is_written = true;
+        let mut upload = None;
         if framing == Framing::Length(0) && body.is_end_stream() {
             is_written = connection.write_out(&mut out).await.is_ok();
         } else {
-            let (mut connection, declared) = (connection.clone(), encode::declared_trailers(request.headers()));
+            let mut connection = connection.clone();
+            let declared = encode::declared_trailers(request.headers());
             upload = Some(Box::pin(async move {
                 let mut body = body;
                 let error = match connection.write_message(&mut out, &mut body, framing, &declared).await {
@@ -209,7 +212,8 @@ async fn send_http2(
 ) -> Sent {
     poll_fn(|cx| sender.poll_ready(cx)).await.map_err(|error| SendFailure { is_unsent: true, ..error.into() })?;
     let mut head = Request::new(());
-    (*head.method_mut(), *head.uri_mut()) = (request.method().clone(), request.uri().clone());
+    *head.method_mut() = request.method().clone();
+    *head.uri_mut() = request.uri().clone();
     *head.version_mut() = request.version();
     *head.headers_mut() =
         if copy.is_some() { request.headers().clone() } else { std::mem::take(request.headers_mut()) };

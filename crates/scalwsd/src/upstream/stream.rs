@@ -32,9 +32,10 @@ impl Pool {
             let mut load = self.select(Strategy::LeastConnections, &tried).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             observer.on_attempt(address);
-            let connected = match is_own_listener(address) {
-                true => Err(ConnectError::Refused { address, why: "it is a listener of this proxy".to_owned() }),
-                false => self.connect_stream(&mut load, with_tls, connect_ms, charge).await,
+            let connected = if is_own_listener(address) {
+                Err(ConnectError::Refused { address, why: "it is a listener of this proxy".to_owned() })
+            } else {
+                self.connect_stream(&mut load, with_tls, connect_ms, charge).await
             };
             match connected {
                 Ok(connection) => {
@@ -75,7 +76,8 @@ impl Pool {
         enable_keepalive(&stream, STREAM_KEEPALIVE)
             .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;
         let stream = MemberStream::new(MeteredStream::new(stream, charge), load.member().connections().removal());
-        Ok(match self.tls.as_deref().filter(|_| with_tls) {
+        let tls = if with_tls { self.tls.as_deref() } else { None };
+        Ok(match tls {
             None => Connection::new(stream),
             Some(tls) => Connection::new(tls.connect(stream, address, connect_ms).await?),
         })

@@ -185,7 +185,8 @@ fn has_name(leaf: &CertificateDer<'_>, parsed: &ParsedCertificate<'_>, wanted: &
 
 fn is_valid_at(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
     let Ok((_, parsed)) = x509_parser::parse_x509_certificate(certificate) else { return false };
-    let (from, to) = (parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp());
+    let from = parsed.validity().not_before.timestamp();
+    let to = parsed.validity().not_after.timestamp();
     i64::try_from(now.as_secs()).is_ok_and(|now| (from..=to).contains(&now))
 }
 

@@ -124,7 +124,7 @@ async fn an_http_2_fragment_is_stripped_before_routing() {
         loop {
             let mut head = [0; 9];
             within(stream.read_exact(&mut head)).await.unwrap();
-            let mut payload = vec![0; usize::from(head[1]) << 8 | usize::from(head[2])];
+            let mut payload = vec![0; (usize::from(head[1]) << 8) | usize::from(head[2])];
             within(stream.read_exact(&mut payload)).await.unwrap();
             if head[3] == 0 {
                 body.extend_from_slice(&payload);

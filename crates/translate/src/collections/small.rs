@@ -166,7 +166,8 @@ impl<K: Ord, V> SmallMap<K, V> {
 
     /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        let (few, many) = (self.entries().ok(), self.entries().err());
+        let few = self.entries().ok();
+        let many = self.entries().err();
         few.into_iter().flatten().map(|(key, value)| (key, value)).chain(many.into_iter().flatten())
     }
 

@@ -174,7 +174,9 @@ impl Ledger {
         draft.resources.iter_mut().for_each(|(fleet, id)| share(fleet, id));
         if let Some(GatewayStatus::Route(parents)) = draft.gateway.as_mut().map(|gateway| &mut gateway.status) {
             for ParentDraft { fleet, resources, .. } in parents {
-                fleet.iter().for_each(|fleet| resources.iter_mut().for_each(|id| share(fleet, id)));
+                for fleet in fleet.iter() {
+                    resources.iter_mut().for_each(|id| share(fleet, id));
+                }
             }
         }
     }

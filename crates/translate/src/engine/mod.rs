@@ -79,7 +79,9 @@ impl Engine {
         let rebuild = !self.started
             || changes.iter().any(|change| matches!(change, Change::Settings(new) if new != self.cluster.settings()));
         if rebuild {
-            changes.into_iter().for_each(|change| self.cluster.apply(&change));
+            for change in changes.into_iter() {
+                self.cluster.apply(&change);
+            }
             return self.rebuild();
         }
         while let Some(target) = self.cluster.pop_expired_warning() {

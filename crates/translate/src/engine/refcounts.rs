@@ -78,7 +78,8 @@ fn count<K: Ord + Clone>(counts: &mut Counts<K>, stale: &mut BTreeSet<K>, of: &N
     let named = counts.or_default(of);
     let number = named.or_default(key.clone());
     *number = if add { *number + 1 } else { number.saturating_sub(1) };
-    let (first, last) = (add && *number == 1, *number == 0);
+    let first = add && *number == 1;
+    let last = *number == 0;
     if last {
         named.remove(&key);
         if named.is_empty() {
@@ -154,7 +155,7 @@ impl RefCounts {
         let info = stages.backends.get(&backend.service).and_then(|state| state.info.as_ref());
         let named = is_referenced(&self.pools, &backend.service, key);
         if *is_plain {
-            let pool = info.filter(|_| named).map(|info| pool::plain(backend, info));
+            let pool = if named { info.map(|info| pool::plain(backend, info)) } else { None };
             let removed = || ResourceId { kind: config::Kind::Pool, name: backend.plain_pool().to_name() };
             ledger.resource(fleet, &pool.as_ref().map_or_else(removed, |pool| pool.id.clone()), pool);
         }

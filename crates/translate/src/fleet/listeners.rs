@@ -20,11 +20,13 @@ pub(super) fn listeners(
     rules: &Rules,
     default_certificate: Option<CertificateName>,
 ) -> Vec<Resource> {
-    let (tls, clients) = (&rules.settings.tls, rules.settings.clients);
+    let tls = &rules.settings.tls;
+    let clients = rules.settings.clients;
     let options = options(&rules.settings);
     let plain = ListenerBody { options: options.clone(), ..ListenerBody::of(ListenerProtocol::Http) };
     let raw = |proxy_protocol, idle_seconds: u32| {
-        let (access_log, stream_idle_ms) = (options.access_log, Some(u64::from(idle_seconds) * 1000));
+        let access_log = options.access_log;
+        let stream_idle_ms = Some(u64::from(idle_seconds) * 1000);
         let options = ListenerOptions { proxy_protocol, access_log, stream_idle_ms, ..ListenerOptions::default() };
         ListenerBody { options, ..ListenerBody::of(ListenerProtocol::Raw) }
     };
@@ -32,7 +34,8 @@ pub(super) fn listeners(
     let udp = raw(Default::default(), clients.udp_idle_timeout_seconds);
     // An older proxy rejects a listener with this field, which would take HTTPS down during an upgrade.
     let is_changed = clients.stream_idle_timeout_seconds != ClientSettings::default().stream_idle_timeout_seconds;
-    let (tls_versions, stream_idle_ms) = (versions(&tls.versions), tcp.options.stream_idle_ms.filter(|_| is_changed));
+    let tls_versions = versions(&tls.versions);
+    let stream_idle_ms = if is_changed { tcp.options.stream_idle_ms } else { None };
     let secure = ListenerBody {
         unknown_name: UnknownName::Refuse,
         options: ListenerOptions { tls_versions, http1_only: !tls.http2, stream_idle_ms, ..options },

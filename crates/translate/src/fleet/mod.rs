@@ -111,7 +111,8 @@ pub(crate) fn settings(fleet: &ProxyFleet) -> Result<FleetSettings, Finding> {
 
 /// Combines the command line with the ProxyFleet. Returns `None` if the fleet does not exist.
 pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetState> {
-    let (global, object) = (cluster.settings(), cluster.proxy_fleet(name));
+    let global = cluster.settings();
+    let object = cluster.proxy_fleet(name);
     let flags = global.fleets.get(name).copied();
     let usable = |ports, public| {
         let mut settings = object.map(|object| (*object.spec.settings).clone()).unwrap_or_default();
@@ -140,7 +141,8 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
 /// Returns the state of a Gateway's own fleet. It serves no Ingress, so it has no default backend or certificate.
 pub(crate) fn of_template(template: &FleetTemplate) -> FleetState {
     let mut settings = template.spec.settings.clone().unwrap_or_default();
-    (settings.default_backend, settings.tls.default_certificate) = (None, None);
+    settings.default_backend = None;
+    settings.tls.default_certificate = None;
     let origin = ObjectId::new(ObjectKind::ProxyFleetTemplate, template.metadata.key.clone());
     let rules = Rules::new(&origin, settings, &template.bad_settings, DEFAULT);
     let gateway = gateway_fleet(FleetPorts::on_request(), &rules);

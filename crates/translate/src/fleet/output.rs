@@ -121,7 +121,10 @@ impl Builder<'_> {
 
     /// Returns the route to the default backend, with the fleet's access control.
     fn route(&mut self) -> Option<RouteAction> {
-        let (service, number) = self.rules.default_backend.as_ref().filter(|_| self.rules.closed.is_none())?;
+        if self.rules.closed.is_some() {
+            return None;
+        }
+        let (service, number) = self.rules.default_backend.as_ref()?;
         let found = backend::default_port(self.view.backend(service), *number, false).map_err(|(reason, why)| {
             let message = format!("Service {service} {why}; unmatched requests get 404");
             self.findings.push(Finding::warning(reason, "spec.settings.defaultBackend", message));

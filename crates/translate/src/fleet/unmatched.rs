@@ -35,7 +35,10 @@ pub fn default_backend_fragment(fleet: &FleetName, domain: &Domain) -> ResourceI
 impl Unmatched {
     /// Returns the fallback route of a host, which ranks below all Ingress routes.
     pub(crate) fn fragment(&self, host: &HostKey, ports: HostPorts) -> Option<Resource> {
-        let body = Body::Fragment(FragmentBody { actions: vec![self.route.clone().filter(|_| !ports.is_empty())?] });
+        if ports.is_empty() {
+            return None;
+        }
+        let body = Body::Fragment(FragmentBody { actions: vec![self.route.clone()?] });
         let key = OrderKey { rank: vec![0], created: NO_TIME + 1, tie: Default::default() };
         let all = Match {
             path: PathMatch::Prefix("/".to_owned()),
@@ -44,7 +47,8 @@ impl Unmatched {
             query: Vec::new(),
             key,
         };
-        let (listeners, host_name) = (ports.listeners(), host.domain.clone());
+        let listeners = ports.listeners();
+        let host_name = host.domain.clone();
         let claims = Claims {
             listeners,
             host: host_name,

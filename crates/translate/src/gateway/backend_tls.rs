@@ -83,13 +83,15 @@ fn ca_references(spec: &BackendTlsPolicySpec) -> Vec<ObjectReference> {
 /// Validates a policy and reads its CAs.
 pub(crate) fn resolve(view: &dyn GrantView, id: &ObjectId, policy: &GatewayObject) -> Option<TlsPolicy> {
     let GatewayObjectSpec::BackendTlsPolicy(spec) = &policy.spec else { return None };
-    let (field, references) = ("spec.validation.caCertificateRefs", ca_references(spec));
+    let field = "spec.validation.caCertificateRefs";
+    let references = ca_references(spec);
     let (bundle, unresolved) = ca_bundle::read(view, id, &references, field, "InvalidKind");
     let tls = settings(policy, spec).map_err(|problem| Problem { reason: "Invalid", ..problem }).and_then(|tls| {
-        let missing = unresolved.first().filter(|_| bundle.is_none());
+        let missing = if bundle.is_none() { unresolved.first() } else { None };
         missing.map_or(Ok((tls, bundle)), |problem| Err(Problem { reason: "NoValidCACertificate", ..problem.clone() }))
     });
-    let (created, generation) = (policy.metadata.creation_timestamp, policy.metadata.generation);
+    let created = policy.metadata.creation_timestamp;
+    let generation = policy.metadata.generation;
     Some(TlsPolicy { key: id.key().clone(), created, generation, targets: targets(policy), tls, unresolved })
 }
 
@@ -145,7 +147,8 @@ pub(crate) fn draft<'a>(
     let ineffective: Vec<_> = policy.targets.iter().filter_map(|target| check_target(view, policy, target)).collect();
     let closed =
         policy.tls.clone().err().map(|problem| problem.so("requests to its Services fail until this is fixed"));
-    let refusal = closed.as_ref().or(ineffective.first().filter(|_| ineffective.len() == policy.targets.len()));
+    let no_effect = if ineffective.len() == policy.targets.len() { ineffective.first() } else { None };
+    let refusal = closed.as_ref().or(no_effect);
     let ancestors = gateways.take(ANCESTORS_MAX).map(|gateway| ParentDraft {
         reference: ParentReference {
             group: Some(GROUP.into()),
@@ -177,7 +180,8 @@ pub(crate) fn draft<'a>(
 
 /// Returns why a policy has no effect on a target.
 fn check_target(view: &dyn TlsPolicyView, policy: &TlsPolicy, target: &Target) -> Option<Problem> {
-    let (Target { index, service, port }, info) = (target, view.backend(&target.service));
+    let Target { index, service, port } = target;
+    let info = view.backend(&target.service);
     let field = format!("spec.targetRefs[{index}]");
     if info.is_none() {
         return Some(Problem::new("TargetNotFound", field, format!("Service {service} does not exist")));

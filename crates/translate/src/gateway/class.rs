@@ -89,11 +89,14 @@ pub(crate) enum Target {
 /// Returns what the parameters of a GatewayClass name, or `None` if it has none or does not belong to this controller.
 pub(crate) fn parameters(settings: &Settings, class: &GatewayObject) -> Option<Result<Target, Problem>> {
     let GatewayObjectSpec::GatewayClass(spec) = &class.spec else { return None };
-    let reference = spec.parameters_ref.as_ref().filter(|_| spec.controller_name == settings.gateway_controller)?;
+    if spec.controller_name != settings.gateway_controller {
+        return None;
+    }
+    let reference = spec.parameters_ref.as_ref()?;
     let ObjectReference { group, kind, name, namespace } = reference;
     let key = namespace.as_ref().map(|namespace| NamespacedName::new(namespace, name));
     // No object has `_` in its name, but the fleet of a Gateway does.
-    let key = key.filter(|_| group.as_deref() == Some(FLEET_GROUP) && !name.contains('_'));
+    let key = if group.as_deref() == Some(FLEET_GROUP) && !name.contains('_') { key } else { None };
     Some(match (kind.as_deref(), key) {
         (Some("ProxyFleet"), Some(key)) => Ok(Target::Fleet(FleetName::of(&key))),
         (Some("ProxyFleetTemplate"), Some(key)) => Ok(Target::Template(key)),
@@ -175,7 +178,8 @@ pub(crate) fn draft(view: &dyn GatewayClassView, name: &str) -> Option<Arc<Draft
     let unknown = unknown_field(view, name);
     let problem = unknown.as_ref().or(target.as_ref().err());
     let mut findings: Vec<_> = problem.iter().map(|problem| problem.finding(reasons::REJECTED)).collect();
-    let (mut fleets, mut supported_features) = (Vec::new(), &**SHARED_FEATURES);
+    let mut fleets = Vec::new();
+    let mut supported_features = &**SHARED_FEATURES;
     match (&target, parameters(view.controller_settings(), class)) {
         (Ok(Target::Template(key)), _) => {
             findings.extend(view.fleet_template(key).into_iter().flat_map(template_findings));

@@ -114,7 +114,7 @@ impl FleetPorts {
             _ => offered().find(|offered| offered.container == port),
         };
         let public = offered().find(|offered| offered.public == port);
-        public.or_else(|| local().filter(|_| self.opening == Opening::Locally)).copied()
+        if self.opening == Opening::Locally { public.or_else(local).copied() } else { public.copied() }
     }
 
     /// Returns the port that is opened when a listener asks for one that is not offered. The error says why none is.

@@ -37,7 +37,9 @@ pub(crate) fn build(
             hosts.resources.push(unused_port(key, *port, port.port == https_port, owners.owner(), fallback));
         }
         let Some((owner, claims)) = decided.listener().zip(claims.get(port)) else { continue };
-        let (mut origin, mut certificates, mut client_auth) = (vec![owner.claim.source.reference()], Vec::new(), None);
+        let mut origin = vec![owner.claim.source.reference()];
+        let mut certificates = Vec::new();
+        let mut client_auth = None;
         // A Secret of any listener takes precedence over an ACME certificate.
         let using_acme = |acme| claims.listeners().filter(move |(.., listener)| listener.uses_acme == acme);
         for (claim, id, listener) in using_acme(false).chain(using_acme(true)) {
@@ -56,8 +58,12 @@ pub(crate) fn build(
         origin.dedup();
         origin.truncate(CERTIFICATES_MAX);
         certificates.truncate(CERTIFICATES_MAX);
-        certificates.iter().for_each(|name| hosts.shared.certificate(name.clone()));
-        client_auth.iter().for_each(|(_, ca_bundle)| hosts.shared.file(ca_bundle));
+        for name in certificates.iter() {
+            hosts.shared.certificate(name.clone());
+        }
+        for (_, ca_bundle) in client_auth.iter() {
+            hosts.shared.file(ca_bundle);
+        }
         let client_auth = client_auth.map(|(auth, _)| auth.clone());
         let first = claims.listeners().find(|(claim, ..)| **claim == owner.claim);
         let tls = first.and_then(|(.., listener)| match listener.mode {

@@ -39,8 +39,10 @@ pub(crate) fn read(
     (metadata, spec): (&ObjectMeta, &GatewaySpec),
     findings: &mut Vec<Finding>,
 ) -> Result<Infrastructure, Problem> {
-    let (asked, none) = (spec.infrastructure.clone().unwrap_or_default(), FleetTemplateSpec::default());
-    let (base, limits) = (&template.spec, template.spec.limits.clone().unwrap_or_default());
+    let asked = spec.infrastructure.clone().unwrap_or_default();
+    let none = FleetTemplateSpec::default();
+    let base = &template.spec;
+    let limits = template.spec.limits.clone().unwrap_or_default();
     let own = asked.parameters_ref.as_ref().map(|reference| parameters(view, metadata, reference, base, &limits));
     let own = own.transpose()?.unwrap_or(&none);
     let pod = base.pod.clone().unwrap_or_default();
@@ -70,7 +72,7 @@ pub(crate) fn read(
         return Err(Problem::new(ADDRESS_NOT_USABLE, "spec.addresses", format!("{ip} {why}")));
     }
     let settings = ServiceSettings { kind: Some(kind), external_traffic_policy: policy, ..base.service.clone() };
-    let autoscaling = base.autoscaling.clone().filter(|_| own.replicas.is_none());
+    let autoscaling = if own.replicas.is_none() { base.autoscaling.clone() } else { None };
     Ok(Infrastructure {
         fleet: fleet.clone(),
         gateway: metadata.key.clone(),
@@ -79,7 +81,7 @@ pub(crate) fn read(
         labels,
         annotations,
         pod,
-        replicas: own.replicas.or(base.replicas).filter(|_| autoscaling.is_none()),
+        replicas: if autoscaling.is_none() { own.replicas.or(base.replicas) } else { None },
         resources: own.resources.clone().or_else(|| base.resources.clone()),
         strategy: base.strategy.clone(),
         pod_disruption_budget: base.pod_disruption_budget.clone(),
@@ -91,11 +93,12 @@ pub(crate) fn read(
 
 /// Fills in the defaults and drops the fields that the type of the Service does not allow.
 fn service(settings: ServiceSettings) -> GatewayService {
-    let (kind, policy) = (settings.kind.unwrap_or_default(), settings.external_traffic_policy.unwrap_or_default());
+    let kind = settings.kind.unwrap_or_default();
+    let policy = settings.external_traffic_policy.unwrap_or_default();
     GatewayService {
         kind,
         external_traffic_policy: (kind != ServiceType::ClusterIP).then_some(policy),
-        load_balancer_class: settings.load_balancer_class.filter(|_| kind == ServiceType::LoadBalancer),
+        load_balancer_class: if kind == ServiceType::LoadBalancer { settings.load_balancer_class } else { None },
         load_balancer_source_ranges: match kind {
             ServiceType::LoadBalancer => settings.load_balancer_source_ranges,
             ServiceType::NodePort | ServiceType::ClusterIP => Vec::new(),

@@ -64,8 +64,8 @@ fn template_of<'a>(cluster: &'a ClusterState, class: &str) -> Option<&'a Arc<Obj
 
 fn candidate<'a>(cluster: &'a ClusterState, gateway: &'a GatewayObject) -> Option<Candidate<'a>> {
     let (metadata, GatewayObjectSpec::Gateway(spec)) = (&gateway.metadata, &gateway.spec) else { return None };
-    let (fleet, template) =
-        (FleetName::of_gateway(&metadata.key, &metadata.uid), template_of(cluster, &spec.gateway_class_name));
+    let fleet = FleetName::of_gateway(&metadata.key, &metadata.uid);
+    let template = template_of(cluster, &spec.gateway_class_name);
     let service = cluster.service(&NamespacedName::new(&fleet.namespace, fleet.workload_name()));
     let provisioned_from = service.and_then(|service| {
         service.metadata.labels.get(GATEWAY_CLASS_LABEL).and_then(|class| template_of(cluster, class)).or(template)
@@ -82,17 +82,24 @@ fn candidate<'a>(cluster: &'a ClusterState, gateway: &'a GatewayObject) -> Optio
 pub(crate) fn place(cluster: &ClusterState) -> Placements {
     let mut candidates: Vec<_> = cluster.gateways().filter_map(|gateway| candidate(cluster, gateway)).collect();
     candidates.sort_by_key(|candidate| (candidate.metadata.creation_timestamp, &candidate.metadata.key));
-    let (mut usages, mut address_owners) = (BTreeMap::<_, Usage>::new(), BTreeMap::new());
+    let mut usages = BTreeMap::<_, Usage>::new();
+    let mut address_owners = BTreeMap::new();
     for Candidate { metadata, provisioned_from, addresses, .. } in &candidates {
-        provisioned_from.iter().for_each(|from| usages.entry(from.key()).or_default().add(metadata.namespace()));
-        addresses.iter().for_each(|ip| _ = address_owners.entry(*ip).or_insert(metadata.namespace()));
+        for from in provisioned_from.iter() {
+            usages.entry(from.key()).or_default().add(metadata.namespace());
+        }
+        for ip in addresses.iter() {
+            _ = address_owners.entry(*ip).or_insert(metadata.namespace())
+        }
     }
 
-    let (mut placements, no_limits) = (Placements::new(), TemplateLimits::default());
+    let mut placements = Placements::new();
+    let no_limits = TemplateLimits::default();
     for Candidate { metadata, spec, fleet, template: object, provisioned_from, addresses } in candidates {
         let Some(object) = object else { continue };
         let Object::FleetTemplate(template) = &**object else { continue };
-        let (limits, namespace) = (template.spec.limits.as_ref().unwrap_or(&no_limits), metadata.namespace());
+        let limits = template.spec.limits.as_ref().unwrap_or(&no_limits);
+        let namespace = metadata.namespace();
         let is_new = provisioned_from.is_none_or(|from| from.key() != object.key());
         let admitted = usages.entry(object.key()).or_default().admit(limits, namespace, is_new);
         let fleet = admitted.map(|()| fleet).map_err(|(field, why)| {
@@ -101,7 +108,7 @@ pub(crate) fn place(cluster: &ClusterState) -> Placements {
             Problem::new("InvalidParameters", "spec.gatewayClassName", message)
         });
         // An address belongs to the namespace that has it, or else to the oldest Gateway that may ask for it.
-        let asked = infrastructure::address(&spec.addresses, limits).ok().flatten().filter(|_| fleet.is_ok());
+        let asked = if fleet.is_ok() { infrastructure::address(&spec.addresses, limits).ok().flatten() } else { None };
         let is_address_taken = asked
             .is_some_and(|ip| !addresses.contains(&ip) && *address_owners.entry(ip).or_insert(namespace) != namespace);
         placements.insert(metadata.key.clone(), Placement { template: Arc::clone(object), fleet, is_address_taken });

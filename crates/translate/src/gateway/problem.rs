@@ -90,10 +90,14 @@ impl DraftParts {
         match &status {
             GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy => {}
             GatewayStatus::Gateway { listeners, .. } | GatewayStatus::ListenerSet { listeners } => {
-                listeners.iter().for_each(|listener| add(fleets.first(), &listener.resources));
+                for listener in listeners.iter() {
+                    add(fleets.first(), &listener.resources);
+                }
             }
             GatewayStatus::Route(parents) | GatewayStatus::Policy(parents) => {
-                parents.iter().for_each(|parent| add(parent.fleet.as_ref(), &parent.resources));
+                for parent in parents.iter() {
+                    add(parent.fleet.as_ref(), &parent.resources);
+                }
             }
         }
         resources.sort();

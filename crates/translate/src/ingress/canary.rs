@@ -68,9 +68,10 @@ impl Candidate {
 /// Returns the candidates of a canary. The main Ingress decides if a path is a regex, so both slots are listed.
 pub(crate) fn candidates(view: &dyn ReferenceView, canary: &Arc<Parsed>) -> Vec<(PathSlot, Candidate)> {
     let mut candidates = Vec::new();
-    let Some(fleet) = canary.fleet.as_ref().filter(|_| canary.annotations.rejections.is_empty()) else {
+    if !canary.annotations.rejections.is_empty() {
         return candidates;
-    };
+    }
+    let Some(fleet) = &canary.fleet else { return candidates };
     for (at, (domain, route)) in canary.canary_routes.iter().enumerate() {
         let Some(target) = target(view, canary, route) else { continue };
         let candidate = Candidate { canary: Arc::clone(canary), at, target };

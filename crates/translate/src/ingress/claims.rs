@@ -29,9 +29,11 @@ impl Registration {
             let claim = parsed.domains.get(&key.domain)?;
             let has_rule = parsed.has_rule(claim);
             let certificates = choices.and_then(|choices| choices.certificates.get(&key.domain)).cloned();
-            let request = choices
-                .filter(|_| has_rule && !claim.weak)
-                .map(|choices| mode_request(parsed, choices, &key.domain, claim));
+            let request = if has_rule && !claim.weak {
+                choices.map(|choices| mode_request(parsed, choices, &key.domain, claim))
+            } else {
+                None
+            };
             let request = request.filter(|request| !request.modes.is_empty()).map(Arc::new);
             let has_root = claim.routes.iter().any(|route| route.kind == PathKind::Prefix && &*route.path == "/");
             // Each copy also costs a fragment.
@@ -65,11 +67,13 @@ fn auth_users(parsed: &Parsed, choices: Option<&TlsChoices>) -> Vec<(HostKey, (A
 
 /// A rejected Ingress keeps its modes, or the requests that they match would reach other routes.
 fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &DomainClaim) -> ModeRequest {
-    let (annotations, resolved) = (&parsed.annotations, choices.resolved());
+    let annotations = &parsed.annotations;
+    let resolved = choices.resolved();
     let rejected = !annotations.rejections.is_empty() || !resolved.rejections.is_empty();
     let is_invalid = |name: &str| annotations.rejections.iter().any(|rejection| rejection.annotation.contains(name));
     let protected = rejected || annotations.access.restricts_clients();
-    let protected_paths = claim.routes.iter().filter(|_| protected).map(|route| ProtectedPath {
+    let protected_routes = if protected { &claim.routes[..] } else { &[] };
+    let protected_paths = protected_routes.iter().map(|route| ProtectedPath {
         prefix: route.literal_prefix(),
         exact: route.kind == PathKind::Exact,
         is_default: route.kind == PathKind::Default,
@@ -87,7 +91,7 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
         rejected,
         app_root: annotations.routing.app_root.clone(),
         // Without its subject pattern, the setting would admit more clients.
-        client_auth: resolved.client_auth.clone().filter(|_| !is_invalid("/auth-tls-match-cn")),
+        client_auth: if is_invalid("/auth-tls-match-cn") { None } else { resolved.client_auth.clone() },
         lacks_passthrough_backend: resolved.hosts_without_passthrough_backend.binary_search(domain).is_ok(),
         names: claim.names.to_vec(),
         protected: protected_paths.collect(),

@@ -212,7 +212,8 @@ impl<'a> Resolver<'a> {
             if let CertificateState::Invalid(why) = self.view.certificate(secret) {
                 return Err(unusable(secret, why));
             }
-            let (namespace, name) = (secret.namespace.to_string(), secret.name.to_string());
+            let namespace = secret.namespace.to_string();
+            let name = secret.name.to_string();
             self.found.backend_certificate = Some(CertificateName { namespace, name });
         } else if files.ca_bundle.is_none() {
             return Err(unusable(secret, "it needs ca.crt, or tls.crt and tls.key, or all three"));

@@ -42,7 +42,9 @@ pub(crate) struct Rules {
 impl Rules {
     /// Compiles the settings of `origin`, a ProxyFleet or a template. `public` is the default for `publicPorts`.
     pub(crate) fn new(origin: &ObjectId, settings: ProxySettings, bad: &[BadSetting], public: FleetSettings) -> Rules {
-        let (kind, name, mut bad) = (origin.kind(), origin.key(), bad.to_vec());
+        let kind = origin.kind();
+        let name = origin.key();
+        let mut bad = bad.to_vec();
         let global_auth = settings.global_auth.as_ref().map(External::global).transpose().unwrap_or_else(|faults| {
             bad.splice(0..0, faults);
             None

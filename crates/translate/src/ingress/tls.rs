@@ -75,7 +75,7 @@ pub(crate) fn choose(view: &dyn FleetView, parsed: &Parsed) -> TlsChoices {
 
 /// Returns where the ACME certificate of a host is stored, unless the fleet's default certificate covers the host.
 fn acme_secret<'a>(view: &dyn FleetView, parsed: &'a Parsed, host: &Domain) -> Option<&'a NamespacedName> {
-    parsed.acme.as_ref()?.secrets.get(host).filter(|_| !default_covers(view, parsed, host))
+    if !default_covers(view, parsed, host) { parsed.acme.as_ref()?.secrets.get(host) } else { None }
 }
 
 /// Returns whether the fleet may use its default certificate and that covers the host. Always false without ACME.

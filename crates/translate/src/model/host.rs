@@ -92,9 +92,10 @@ impl HostKey {
 
     /// Names the host for a message, with a wildcard as users write it.
     pub(crate) fn describe(&self) -> String {
-        match self.domain.is_any() {
-            true => "the catch-all host".to_owned(),
-            false => format!("host {}", self.domain.as_written()),
+        if self.domain.is_any() {
+            "the catch-all host".to_owned()
+        } else {
+            format!("host {}", self.domain.as_written())
         }
     }
 }

@@ -52,7 +52,8 @@ impl BackendRef {
 
     /// Returns the name of the member set with the endpoints of the port.
     pub(crate) fn set_name(&self) -> MemberSetName {
-        let (namespace, service) = (self.service.namespace.as_str().into(), self.service.name.as_str().into());
+        let namespace = self.service.namespace.as_str().into();
+        let service = self.service.name.as_str().into();
         MemberSetName { namespace, service, port: self.port, transport: self.transport }
     }
 

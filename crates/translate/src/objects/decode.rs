@@ -53,7 +53,8 @@ fn shown(text: &str, characters: usize) -> String {
 
 pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     let text = |value: &Value, key: &str| value.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let (kind, api_version) = (text(&value, "kind"), text(&value, "apiVersion"));
+    let kind = text(&value, "kind");
+    let api_version = text(&value, "apiVersion");
     let fail = |object: &str, (field, value, why): Fault| DecodeError::Invalid {
         object: shown(object, 600),
         field: shown(&field, 600),

@@ -242,7 +242,8 @@ impl ObjectId {
 
     /// Converts the ID to owned strings.
     pub fn reference(&self) -> ObjectRef {
-        let (namespace, name) = (self.key.namespace.to_string(), self.key.name.to_string());
+        let namespace = self.key.namespace.to_string();
+        let name = self.key.name.to_string();
         ObjectRef { kind: self.kind.to_string(), namespace, name }
     }
 }

@@ -169,10 +169,12 @@ fn headers(data: &BTreeMap<String, String>, bytes: usize) -> Result<StringMap, S
     if data.len() > HEADERS_MAX || bytes > HEADER_BYTES_MAX {
         return Err(format!("it has more than {HEADERS_MAX} keys or {HEADER_BYTES_MAX} bytes"));
     }
-    let (mut headers, mut names) = (BTreeMap::new(), BTreeSet::new());
+    let mut headers = BTreeMap::new();
+    let mut names = BTreeSet::new();
     for (key, value) in data {
         // A YAML block scalar ends with a line break.
-        let (name, value) = (key.to_ascii_lowercase(), value.trim_ascii());
+        let name = key.to_ascii_lowercase();
+        let value = value.trim_ascii();
         let why = if text::header_name(&name).is_err() {
             "is not a valid header name"
         } else if text::header_value(value).is_err() {

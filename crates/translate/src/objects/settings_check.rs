@@ -179,7 +179,8 @@ fn shown(value: &Value, schema: &Value) -> String {
 
 fn check_type(value: &Value, schema: &Value) -> Result<(), String> {
     let within = |number: Option<u64>, least: &str, most: &str, unit: &str| {
-        let (least, most) = (schema[least].as_u64().unwrap_or(0), schema[most].as_u64().unwrap_or(u64::MAX));
+        let least = schema[least].as_u64().unwrap_or(0);
+        let most = schema[most].as_u64().unwrap_or(u64::MAX);
         must(number.is_some_and(|number| (least..=most).contains(&number)), || {
             if most == u64::MAX && least > 0 && unit.starts_with(" entries") {
                 return "must not be empty".to_owned();

@@ -73,5 +73,7 @@ fn keep_matches<M: Default>(rules: &mut Option<Vec<Rule<M>>>) {
 }
 
 fn remove_backends(rules: &mut [StreamRule]) {
-    rules.iter_mut().for_each(|rule| rule.backend_refs.clear());
+    for rule in rules.iter_mut() {
+        rule.backend_refs.clear();
+    }
 }

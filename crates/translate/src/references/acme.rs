@@ -17,7 +17,10 @@ pub(crate) fn uses_cert_manager(annotations: &StringMap) -> bool {
 
 /// Returns where a host's certificate is stored, or `None` if ACME is off or the host is a wildcard.
 pub(crate) fn secret_of(settings: &Settings, host: &AcmeHost) -> Option<NamespacedName> {
-    let namespace = settings.acme_namespace.as_ref().filter(|_| !host.host.is_wildcard())?;
+    if host.host.is_wildcard() {
+        return None;
+    }
+    let namespace = settings.acme_namespace.as_ref()?;
     Some(NamespacedName::new(namespace, host.secret_name()))
 }
 
@@ -29,7 +32,8 @@ pub(crate) fn covering(view: &dyn ReferenceView, secret: &NamespacedName, host: 
 
 /// Returns the resource for the challenge in a Secret of the ACME namespace, and its fleet.
 pub(crate) fn challenge(settings: &Settings, secret: &Secret) -> Option<(FleetName, Resource)> {
-    let (key, json) = (&secret.metadata.key, secret.data.get(Secret::ACME_CHALLENGE)?);
+    let key = &secret.metadata.key;
+    let json = secret.data.get(Secret::ACME_CHALLENGE)?;
     let AcmeChallenge { host, token, key_authorization } = serde_json::from_slice(json.as_slice()).ok()?;
     let body = ChallengeBody { key_authorization };
     // No other Secret can then produce the same resource.

@@ -161,7 +161,8 @@ pub(crate) fn read<'a>(
         excluded: BTreeMap::new(),
         mismatched: BTreeSet::new(),
     };
-    let (mut members, mut derived) = (SmallMap::default(), SmallMap::default());
+    let mut members = SmallMap::default();
+    let mut derived = SmallMap::default();
     if info.external.is_none() {
         let slices: Vec<&EndpointSlice> = slices.filter(|slice| slice.address_type != AddressType::FQDN).collect();
         // Kubernetes keeps these slices but stops updating them, so their addresses pass to pods of other namespaces.
@@ -174,7 +175,7 @@ pub(crate) fn read<'a>(
             let Some(key) = port.transport().map(|transport| (transport, port.port)) else { continue };
             let gathered = gather(&slices, port, spec.ports.len(), allow_loopback, lost_selector);
             // The cluster IP would also reach the forbidden endpoints.
-            let cluster_ip = info.cluster_ip.filter(|_| gathered.excluded.is_empty());
+            let cluster_ip = if gathered.excluded.is_empty() { info.cluster_ip } else { None };
             let fallback = cluster_ip.and_then(|cluster_ip| derived::fallback(spec, cluster_ip, port.port));
             let sets: DerivedSets = fallback.into_iter().chain(gathered.hinted).collect();
             if !sets.is_empty() {
@@ -227,7 +228,8 @@ fn gather(
 ) -> Gathered {
     let mut best: BTreeMap<SocketAddr, (State, Option<&EndpointHints>)> = BTreeMap::new();
     let mut excluded = BTreeMap::new();
-    let (mut joined, mut endpoints) = (false, false);
+    let mut joined = false;
+    let mut endpoints = false;
     for slice in slices {
         endpoints |= !slice.endpoints.is_empty();
         let numbers = numbers(slice, port);

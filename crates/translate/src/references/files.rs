@@ -161,7 +161,9 @@ fn blocks(key: &str, bytes: &[u8], label: &str, text: &mut String) -> Result<(),
     if blocks.is_empty() {
         return Err(format!("{key} contains no {label} in PEM format"));
     }
-    blocks.iter().for_each(|block| text.push_str(&pem::write(label, &block.der)));
+    for block in blocks.iter() {
+        text.push_str(&pem::write(label, &block.der));
+    }
     Ok(())
 }
 

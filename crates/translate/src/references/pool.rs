@@ -77,7 +77,7 @@ pub(crate) fn of_service(
     port: u16,
     options: &PoolOptions<'_>,
 ) -> PoolName {
-    let address = info.cluster_ip.filter(|_| options.cluster_ip);
+    let address = if options.cluster_ip { info.cluster_ip } else { None };
     let mut options = PoolOptions { cluster_ip: address.is_some(), ..options.clone() };
     let mut backend = BackendRef::new(service, Transport::Tcp, port);
     let name = PoolName { variant: options.variant(), ..backend.plain_pool() };

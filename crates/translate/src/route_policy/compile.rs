@@ -89,10 +89,8 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
             headers.push((name, Template::default()));
         }
     }
-    let without_auth = match has_auth {
-        true => resource(id, VARIANTS[1], common, &headers, SharedResources::default())?,
-        false => whole.clone(),
-    };
+    let without_auth =
+        if has_auth { resource(id, VARIANTS[1], common, &headers, SharedResources::default())? } else { whole.clone() };
     Ok(Compiled {
         whole,
         without_auth,
@@ -194,10 +192,8 @@ impl Compiler<'_> {
     }
 
     fn jwt(&mut self, spec: &PolicyJwt) -> Parsed<Jwt> {
-        let required = |at: &str, text: &String| match text.is_empty() {
-            true => invalid(at, "must not be empty"),
-            false => Ok(text.clone()),
-        };
+        let required =
+            |at: &str, text: &String| if text.is_empty() { invalid(at, "must not be empty") } else { Ok(text.clone()) };
         if spec.audiences.is_empty() {
             return invalid("spec.jwt.audiences", "at least one is required, or tokens for other services would pass");
         }
@@ -261,9 +257,10 @@ fn cors(spec: &PolicyCors) -> Parsed<Cors> {
 fn request_headers(at: &str, spec: &PolicyRequestHeaders, may_set_host: bool) -> Parsed<Vec<(String, Template)>> {
     let mut headers: Vec<(String, Template)> = Vec::new();
     each(&format!("{at}.set"), &spec.set, HEADERS_MAX, |at, header| {
-        let name = match may_set_host && header.name.eq_ignore_ascii_case("host") {
-            true => "host".to_owned(),
-            false => header_name(&format!("{at}.name"), &header.name)?,
+        let name = if may_set_host && header.name.eq_ignore_ascii_case("host") {
+            "host".to_owned()
+        } else {
+            header_name(&format!("{at}.name"), &header.name)?
         };
         if headers.iter().any(|(other, _)| *other == name) {
             return invalid(at, format!("the header {name} is set twice; remove one"));

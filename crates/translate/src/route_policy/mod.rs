@@ -94,19 +94,26 @@ pub(crate) fn build(
     previous: Option<&NamespacePolicies>,
 ) -> NamespacePolicies {
     objects.sort_by_key(|object| (object.metadata().creation_timestamp, object.key().clone()));
-    let (mut all, mut reader) = (NamespacePolicies::default(), FileReader::new(view, namespace));
-    let (mut total_bytes, mut regex_bytes) = (0, 0);
+    let mut all = NamespacePolicies::default();
+    let mut reader = FileReader::new(view, namespace);
+    let mut total_bytes = 0;
+    let mut regex_bytes = 0;
     for object in objects {
         let Some((whole, policy)) = decoded(object) else { continue };
-        let (key, spec, mut findings) = (object.key(), &policy.spec, Vec::new());
+        let key = object.key();
+        let spec = &policy.spec;
+        let mut findings = Vec::new();
         let (files, bad_reference) = reader.read(spec, &mut findings);
         if policy.bytes <= DecodedRoutePolicy::BYTES_MAX {
             total_bytes += policy.bytes;
         }
         let has_regex = rules::has_regex(&spec.rules);
-        let check_regexes = |total| match has_regex && total > NAMESPACE_REGEX_BYTES_MAX {
-            true => Err(above_namespace_limit("16 MiB of compiled regexes")),
-            false => Ok(()),
+        let check_regexes = |total| {
+            if has_regex && total > NAMESPACE_REGEX_BYTES_MAX {
+                Err(above_namespace_limit("16 MiB of compiled regexes"))
+            } else {
+                Ok(())
+            }
         };
         let own = check_decoded(whole, policy, total_bytes).and(check_regexes(regex_bytes)).and_then(|()| {
             let old = previous.and_then(|previous| previous.compilations.get(key));
@@ -176,7 +183,8 @@ fn draft(
     bad_reference: Option<Problem>,
     mut findings: Vec<Finding>,
 ) -> Arc<Draft> {
-    let (namespace, targets) = (whole.metadata.namespace(), &policy.spec.target_refs);
+    let namespace = whole.metadata.namespace();
+    let targets = &policy.spec.target_refs;
     let missing = targets.iter().enumerate().filter_map(|(at, target)| {
         let id = target.id(namespace)?;
         let what = match (view.target(&id), &target.section_name) {
@@ -194,16 +202,18 @@ fn draft(
     let closed = |problem: Problem| {
         problem.so("the Ingresses and routes that use the policy are not served until this is fixed")
     };
-    let (invalid, bad_reference) = (invalid.map(closed), bad_reference.map(closed));
+    let invalid = invalid.map(closed);
+    let bad_reference = bad_reference.map(closed);
     let unusable = invalid.clone().or_else(|| bad_reference.clone().map(|it| Problem { reason: "Invalid", ..it }));
-    let no_target = missing.first().filter(|_| missing.len() == targets.len());
+    let no_target = if missing.len() == targets.len() { missing.first() } else { None };
     let conditions = vec![
         condition("Accepted", unusable.as_ref().or(no_target)),
         condition("ResolvedRefs", bad_reference.as_ref().or(missing.first())),
     ];
     let references = bad_reference.iter().chain(&missing).map(|problem| problem.finding(reasons::REFERENCE_INVALID));
     findings.splice(0..0, invalid.iter().map(|problem| problem.finding(reasons::REJECTED)).chain(references));
-    let (generation, is_refused) = (whole.metadata.generation, unusable.is_some());
+    let generation = whole.metadata.generation;
+    let is_refused = unusable.is_some();
     let status = GatewayStatus::RoutePolicy;
     let mut draft = DraftParts { generation, findings, conditions, is_refused, fleets: Vec::new(), status }.finish();
     // The other warnings leave the whole policy in effect.

@@ -49,7 +49,8 @@ impl<'a> FileReader<'a> {
         spec: &RoutePolicySpec,
         findings: &mut Vec<Finding>,
     ) -> (ReferencedFiles, Option<Problem>) {
-        let (users, keys) = (self.users(spec, findings).transpose(), self.keys(spec).transpose());
+        let users = self.users(spec, findings).transpose();
+        let keys = self.keys(spec).transpose();
         let problem = users.as_ref().err().or(keys.as_ref().err()).cloned();
         (ReferencedFiles { users: users.ok().flatten(), keys: keys.ok().flatten() }, problem)
     }
@@ -61,14 +62,16 @@ impl<'a> FileReader<'a> {
     }
 
     fn users(&self, spec: &RoutePolicySpec, findings: &mut Vec<Finding>) -> Option<Result<SecretFile, Problem>> {
-        let (basic, field) = (spec.basic_auth.as_ref()?, "spec.basicAuth.secretName");
+        let basic = spec.basic_auth.as_ref()?;
+        let field = "spec.basicAuth.secretName";
         let file = self.secret(&basic.secret_name).and_then(|(key, found)| {
             let users = if basic.format == PolicyUsersFormat::Map { &found.user_map } else { &found.htpasswd };
             let users = users.as_ref().map_err(|why| {
                 format!("Secret {key} is invalid: {}", why.replace("use the auth-map type", "set format to Map"))
             })?;
             if users.excluded > 0 {
-                let (count, hashes) = (users.excluded, files::HASHES);
+                let count = users.excluded;
+                let hashes = files::HASHES;
                 let message = format!("{count} of the users in Secret {key} cannot log in because each needs {hashes}");
                 findings.push(Finding::warning(reasons::REFERENCE_INVALID, field, message));
             }

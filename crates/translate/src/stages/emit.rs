@@ -19,8 +19,10 @@ fn of_ingresses(stages: &Stages, key: &HostKey) -> Vec<Resource> {
     let Some(state) = stages.served(key) else {
         return unmatched.map(|unmatched| unmatched.unclaimed(key)).unwrap_or_default();
     };
-    let fallback =
-        unmatched.filter(|_| key.domain.is_any()).map_or(UnknownName::Default, |unmatched| unmatched.handshake);
+    let fallback = match unmatched {
+        Some(unmatched) if key.domain.is_any() => unmatched.handshake,
+        _ => UnknownName::Default,
+    };
     let modes = state.modes();
     let (asking, client_auth) = modes.client_auth.as_ref().map(|(source, auth, _)| (source, auth.clone())).unzip();
     let certifying = state.tls.as_ref().and_then(|tls| tls.source.as_ref());

@@ -24,7 +24,9 @@ pub(super) fn parent(cluster: &ClusterState, stages: &Stages, id: &ObjectId) -> 
     match cluster.gateway_object(id).map(|object| &object.spec) {
         Some(GatewayObjectSpec::Gateway(spec)) => {
             keys.extend(class(cluster, &spec.gateway_class_name));
-            if let Some(Key::Fleet(fleet)) = keys.last().cloned().filter(|_| !spec.addresses.is_empty()) {
+            if !spec.addresses.is_empty()
+                && let Some(Key::Fleet(fleet)) = keys.last().cloned()
+            {
                 keys.extend(cluster.address_sources(&fleet).map(Key::Addresses));
             }
             keys.push(Key::Placement(id.key().clone()));
@@ -49,7 +51,8 @@ pub(super) fn parent(cluster: &ClusterState, stages: &Stages, id: &ObjectId) -> 
 }
 
 pub(super) fn route(cluster: &ClusterState, stages: &Stages, id: &ObjectId) -> Vec<Key> {
-    let (mut keys, namespace) = (vec![Key::Object(id.clone())], &id.key().namespace);
+    let mut keys = vec![Key::Object(id.clone())];
+    let namespace = &id.key().namespace;
     let references = cluster.gateway_object(id).and_then(|object| object.parents()).unwrap_or_default();
     for parent_id in references.iter().filter_map(|reference| route::parent_id(namespace, reference)) {
         if let Some(parent) = stages.gateway.parents.get(&parent_id) {
@@ -71,7 +74,9 @@ pub(super) fn listeners(parent: &Parent) -> Vec<Key> {
     let acme = parent.listeners.iter().filter_map(|listener| listener.acme.as_ref()?.secret.clone());
     keys.extend(acme.map(Key::Certificate));
     parent.ca_sources().for_each(|source| keys.extend(ca_source(&parent.gateway, source)));
-    keys.extend(parent.fleet.clone().filter(|_| parent.requested_ports().next().is_some()).map(Key::Ports));
+    if parent.requested_ports().next().is_some() {
+        keys.extend(parent.fleet.clone().map(Key::Ports));
+    }
     keys
 }
 
@@ -95,7 +100,8 @@ pub(super) fn route_output(cluster: &ClusterState, stages: &Stages, route: &rout
     keys.extend(route.required_policies(|fleet| stages.fleets.get(fleet)?.gateway()).into_iter().map(Key::RoutePolicy));
     keys.extend(route.policy_targets().into_iter().map(Key::PoliciesOf));
     keys.extend(route.entries().into_iter().map(|entry| Key::Owners(entry.host)));
-    for mut service in route.services().into_iter().filter(|_| !route.attachments.is_empty()) {
+    let services = if route.attachments.is_empty() { Default::default() } else { route.services() };
+    for mut service in services {
         cluster.share_service_name(&mut service);
         keys.extend(grants(route.id.key(), &service));
         keys.extend([Key::Backend(service.clone()), Key::TlsPolicies(service)]);

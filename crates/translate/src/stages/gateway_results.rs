@@ -65,7 +65,8 @@ impl GatewayStages {
         let Some(fleet) = &parent.fleet else { return };
         for (index, request) in parent.requested_ports() {
             let port = request.port.listener();
-            let (ports, key) = (self.port_requests.or_default(fleet), (parent.claim.clone(), index));
+            let ports = self.port_requests.or_default(fleet);
+            let key = (parent.claim.clone(), index);
             if add {
                 ports.or_default(port).insert(key, request);
             } else {

@@ -89,7 +89,9 @@ impl View<'_> {
                     is_default_port,
                 };
                 let (owner, served) = contest.decide();
-                served.into_iter().for_each(|namespace| _ = decided.served.insert((port, namespace.into()), ()));
+                for namespace in served.into_iter() {
+                    _ = decided.served.insert((port, namespace.into()), ())
+                }
                 owners.ports.insert(port, (scope, owner));
             }
             if ingresses.is_some() {

@@ -54,7 +54,8 @@ pub(crate) struct Refusal {
 impl Refusal {
     /// Describes the cause and the fix.
     pub(crate) fn message(&self, id: &ObjectId) -> String {
-        let (kind, namespace) = (id.kind(), &id.key().namespace);
+        let kind = id.kind();
+        let namespace = &id.key().namespace;
         let cost = size(self.bytes);
         let over = self.excess.map_or("over".to_owned(), |excess| format!("{} over", size(excess)));
         let cause = match self.limit {
@@ -250,7 +251,8 @@ impl Admission {
 
     /// Adds the objects whose result changes to `changed`. Returns the number of objects that were checked.
     pub(crate) fn decide(&mut self, budget: u64, changed: &mut BTreeSet<Age>) -> usize {
-        let (limits, totals) = (Limits::of(budget), &mut self.totals);
+        let limits = Limits::of(budget);
+        let totals = &mut self.totals;
         while totals.excess(limits, 0).is_some()
             && let Some((age, usage)) = self.oldest.pop_last()
         {

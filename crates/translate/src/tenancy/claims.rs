@@ -116,7 +116,7 @@ impl HostClaims {
 
     /// Returns the claim if there is exactly one.
     pub(crate) fn only(&self) -> Option<&Claimant> {
-        self.first().filter(|_| self.all().nth(1).is_none())
+        if self.all().nth(1).is_none() { self.first() } else { None }
     }
 
     /// Returns whether more than one namespace claims the host.

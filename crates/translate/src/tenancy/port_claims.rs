@@ -34,8 +34,9 @@ pub(crate) struct Claim {
 
 impl Claim {
     pub(crate) fn of_ingress(claimant: &Claimant) -> Claim {
-        let (weak, created, source) =
-            (claimant.weak, claimant.created, ObjectId::new(ObjectKind::Ingress, claimant.source.clone()));
+        let weak = claimant.weak;
+        let created = claimant.created;
+        let source = ObjectId::new(ObjectKind::Ingress, claimant.source.clone());
         Claim { weak, since: created, kind: ClaimKind::Ingress, created, source }
     }
 

@@ -65,7 +65,8 @@ pub(super) fn check(classes: &Classes, object: Value) -> Checked {
 fn in_isolation(object: Object) -> Checked {
     let settings =
         Settings { fleets: [].into(), builtin_classes: false, opens_ports: false, ..Settings::local(80, 443) };
-    let (mut cluster, id) = (ClusterState::new(settings), object.id());
+    let mut cluster = ClusterState::new(settings);
+    let id = object.id();
     cluster.apply(&Change::Put(Arc::new(object)));
     let translation = full::translate(&cluster);
     let findings = translation.drafts.get(&id).into_iter().flat_map(|draft| &draft.findings);
@@ -142,11 +143,14 @@ fn path_faults(parsed: &Parsed) -> impl Iterator<Item = Finding> {
 /// Reports forbidden servers. A canary inherits these annotations from its main Ingress.
 fn server_faults(parsed: &Parsed, prefix: &str) -> Vec<Finding> {
     let Annotations { access, routing, upstream, .. } = &*parsed.annotations;
+    if routing.canary.is_some() {
+        return Vec::new();
+    }
     let servers = [
         ("auth-url", access.external.as_ref().and_then(|external| external.server.as_ref())),
         ("mirror-target", upstream.mirror.as_ref().map(|mirror| &mirror.server)),
     ];
-    let faults = servers.into_iter().filter(|_| routing.canary.is_none()).filter_map(|(name, server)| {
+    let faults = servers.into_iter().filter_map(|(name, server)| {
         let why = resolve::reachable(server?).err()?;
         Some(Finding::warning(reasons::REJECTED, format!("metadata.annotations[{prefix}/{name}]"), why))
     });

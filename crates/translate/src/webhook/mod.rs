@@ -95,12 +95,17 @@ pub fn review(classes: &Classes, body: &[u8]) -> Option<(Response, Option<Refere
     }
     let Checked { faults, warnings, ingress, .. } = checks::check(classes, object.clone());
     let (added, kept) = update::partition(classes, faults, object, &old_object);
-    let references = ingress.filter(|_| added.is_empty()).map(|(ingress, parsed)| {
-        let previous = checks::check(classes, old_object).ingress;
-        let previous_hosts = previous.iter().flat_map(|(_, parsed)| parsed.domains.keys().cloned());
-        References::new(ingress, parsed, previous_hosts.collect())
-    });
-    let (faults, warnings) = (messages(added), messages(kept.into_iter().chain(warnings)));
+    let references = if added.is_empty() {
+        ingress.map(|(ingress, parsed)| {
+            let previous = checks::check(classes, old_object).ingress;
+            let previous_hosts = previous.iter().flat_map(|(_, parsed)| parsed.domains.keys().cloned());
+            References::new(ingress, parsed, previous_hosts.collect())
+        })
+    } else {
+        None
+    };
+    let faults = messages(added);
+    let warnings = messages(kept.into_iter().chain(warnings));
     Some((Response { uid, faults, warnings }, references))
 }
 

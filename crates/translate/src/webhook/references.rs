@@ -75,10 +75,12 @@ impl References {
     /// Does a bounded number of hash table lookups. Returns `None` if the engine does not have the fleet of the
     /// Ingress, as before the initial sync.
     pub fn look_up(self, engine: &Engine) -> Option<Lookup> {
-        let (cluster, stages) = (engine.cluster(), engine.stages());
+        let cluster = engine.cluster();
+        let stages = engine.stages();
         let name = class::fleet_name(cluster, &self.ingress)?;
         let state = stages.fleets.get(&name)?;
-        let (mut services, mut missing) = (Vec::new(), BTreeSet::new());
+        let mut services = Vec::new();
+        let mut missing = BTreeSet::new();
         for id in &self.objects {
             match cluster.object(id) {
                 Some(service) if id.kind() == ObjectKind::Service => services.push(Arc::clone(service)),
@@ -89,7 +91,8 @@ impl References {
         let rules = state.rules()?;
         let namespace = &self.parsed.key.namespace;
         let labels = |name: &str| cluster.namespace(name).map(|namespace| namespace.metadata.labels.clone());
-        let (mut lost_hosts, mut forbidden_hosts) = (Vec::new(), Vec::new());
+        let mut lost_hosts = Vec::new();
+        let mut forbidden_hosts = Vec::new();
         for (domain, claim) in self.parsed.domains.iter().filter(|(_, claim)| !claim.weak).take(LOOKUPS_MAX) {
             let key = HostKey { fleet: name.clone(), domain: domain.clone() };
             let assignment = rules.domains.find(domain);
@@ -191,7 +194,8 @@ impl<'a> View<'a> {
             Object::Service(service) => Some((object.key(), backend::read(service, std::iter::empty(), false).info?)),
             _ => None,
         });
-        let (metadata, headers) = (ObjectMeta::default(), Ok(StringMap::default()));
+        let metadata = ObjectMeta::default();
+        let headers = Ok(StringMap::default());
         View {
             fleet,
             services: services.collect(),
@@ -217,7 +221,8 @@ impl<'a> View<'a> {
 
     /// Reports each missing Service or port once.
     fn backend_findings(&self, parsed: &Parsed) -> impl Iterator<Item = Finding> {
-        let (routing, mut seen) = (&parsed.annotations.routing, BTreeSet::new());
+        let routing = &parsed.annotations.routing;
+        let mut seen = BTreeSet::new();
         // A redirect needs no backend.
         let forwards = move |route: &&Route| {
             routing.redirect.is_none() && !matches!(routing.rewrite(route.written()), Some(Rewrite::Redirect(_)))

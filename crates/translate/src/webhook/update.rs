@@ -33,7 +33,9 @@ pub(super) fn partition(
     let existed: Vec<bool> = faults.iter().map(|(_, fault)| take(fault).is_some()).collect();
     let removes_a_fault = before.is_undecodable || unmatched.values().any(|left| *left > 0);
 
-    let (mut added, mut kept, mut lists) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let mut added = Vec::new();
+    let mut kept = Vec::new();
+    let mut lists = BTreeMap::new();
     for ((is_new_value, fault), existed) in faults.into_iter().zip(existed) {
         if !existed && !removes_a_fault {
             added.push(fault);

@@ -87,7 +87,9 @@ fn run(objects: &[Value]) -> Translation {
     // Claims arrive in the order of their age.
     let mut objects: Vec<_> = objects.iter().cloned().map(object).collect();
     objects.sort_by_key(|object| object.metadata().creation_timestamp);
-    objects.into_iter().for_each(|object| drop(engine.apply(vec![Change::Put(object)])));
+    for object in objects.into_iter() {
+        drop(engine.apply(vec![Change::Put(object)]));
+    }
     assert_eq!(engine.translation(), translate(engine.cluster()));
     assert_consistent(&engine.translation());
     engine.translation()

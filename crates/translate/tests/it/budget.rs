@@ -278,7 +278,9 @@ fn a_translation_without_an_engine_refuses_what_a_starting_controller_does() {
     let objects = (0..9).map(|number| put(ingress("a", &format!("i{number}"), number, 1)));
     let changes: Vec<_> = objects.chain([fleet(&json!({"fleetBytes": 32 * KIB}))]).collect();
     let mut cluster = translate::ClusterState::new(Settings::local(80, 443));
-    changes.iter().for_each(|change| cluster.apply(change));
+    for change in changes.iter() {
+        cluster.apply(change);
+    }
     let engine = start(changes);
     assert_eq!(refused(&engine), ["a/i6", "a/i7", "a/i8"]);
     assert_eq!(translate(&cluster), engine.translation());

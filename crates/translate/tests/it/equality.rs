@@ -22,7 +22,7 @@ proptest! {
         let mut follower = Translation::default();
         for step in steps {
             let mut cluster = engine.cluster().clone();
-            step.iter().for_each(|change| cluster.apply(change));
+            for change in step.iter() { cluster.apply(change); }
             let delta = engine.apply(step);
             follower.apply(&delta);
             let whole = translate(&cluster);
@@ -41,7 +41,7 @@ proptest! {
         let mut follower = Translation::default();
         for step in std::iter::once(support::shared_hosts::start()).chain(steps) {
             let mut cluster = engine.cluster().clone();
-            step.iter().for_each(|change| cluster.apply(change));
+            for change in step.iter() { cluster.apply(change); }
             follower.apply(&engine.apply(step));
             prop_assert_eq!(&translate(&cluster), &follower, "the applied deltas differ");
         }
@@ -53,7 +53,7 @@ proptest! {
         changes in vec(change(), 1..30), seed in any::<u64>()
     ) {
         let mut cluster = ClusterState::new(settings(true, false));
-        changes.iter().for_each(|change| cluster.apply(change));
+        for change in changes.iter() { cluster.apply(change); }
         let mut objects: Vec<_> = cluster.iter().cloned().collect();
         // Any fixed shuffle will do; this one is a multiplicative hash of the position.
         let mut order: Vec<usize> = (0..objects.len()).collect();
@@ -75,7 +75,7 @@ proptest! {
         changes in prop_oneof![vec(change(), 1..80), vec(annotated_change(), 1..80)]
     ) {
         let mut cluster = ClusterState::new(settings(true, false));
-        changes.iter().for_each(|change| cluster.apply(change));
+        for change in changes.iter() { cluster.apply(change); }
         // Every ProxyFleet may see the public addresses of all Services.
         let translate = |cluster: &ClusterState| {
             let mut translation = translate(cluster);

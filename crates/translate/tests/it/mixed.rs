@@ -32,9 +32,13 @@ impl Cluster {
             }
             cluster.put(value);
         }
-        fail_closed::policies(rng).into_iter().for_each(|policy| drop(cluster.put(policy)));
+        for policy in fail_closed::policies(rng).into_iter() {
+            drop(cluster.put(policy));
+        }
         cluster.put(shared_hosts::fleet(&json!({"crossNamespacePaths": rng.one_in(5)})));
-        ["a", "b"].into_iter().for_each(|from| drop(cluster.put(gateway_api::grant(from))));
+        for from in ["a", "b"].into_iter() {
+            drop(cluster.put(gateway_api::grant(from)));
+        }
         let kinds = [
             ("Gateway", 1 + rng.index(3)),
             ("ListenerSet", rng.index(2)),
@@ -319,7 +323,9 @@ fn the_engine_matches_the_full_translation() {
         let (mut follower, mut step) = (Translation::default(), cluster.changes());
         for number in 0..25 {
             let mut state = engine.cluster().clone();
-            step.iter().for_each(|change| state.apply(change));
+            for change in step.iter() {
+                state.apply(change);
+            }
             let ids: Vec<_> = step.iter().map(Change::object_id).collect();
             follower.apply(&engine.apply(step));
             let whole = translate(&state);
@@ -395,7 +401,9 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
         let ports = [ListenerName::tcp(9000), ListenerName::udp(9000)].map(|port| (port, proxy.connect(port)));
         for one in before.iter().map(|(_, one)| one).chain(ports.iter().map(|(_, one)| one)) {
             let route = one.route.as_ref().filter(|_| matches!(one.outcome, Outcome::Forwarded(_)));
-            route.iter().for_each(|(source, _)| *streams.entry(source.kind.clone()).or_default() += 1);
+            for (source, _) in route.iter() {
+                *streams.entry(source.kind.clone()).or_default() += 1;
+            }
         }
         let mut changes = Vec::new();
         for _ in 0..5 {

@@ -159,9 +159,9 @@ fn statuses(translation: &Translation) -> (Vec<String>, Map<String, Value>) {
                 }
             }
             Some(GatewayStatus::Route(parents) | GatewayStatus::Policy(parents)) => {
-                parents
-                    .iter()
-                    .for_each(|parent| add(format!("{object} on {}", parent.reference.name), &parent.conditions));
+                for parent in parents.iter() {
+                    add(format!("{object} on {}", parent.reference.name), &parent.conditions);
+                }
             }
             _ => {}
         }
@@ -353,7 +353,9 @@ fn translated(name: &str, story: &Value) -> Translation {
     let read = |value| Object::from_value(value).unwrap_or_else(|error| panic!("{name}: {error}"));
     let objects: Vec<Object> = objects.into_iter().map(read).collect();
     let mut cluster = ClusterState::new(settings.clone());
-    objects.iter().for_each(|object| cluster.apply(&Change::Put(object.clone().into())));
+    for object in objects.iter() {
+        cluster.apply(&Change::Put(object.clone().into()));
+    }
     let whole = translate(&cluster);
     let mut engine = Engine::new(settings);
     let mut step = |change: Change| {

@@ -192,11 +192,13 @@ impl<T: Watched> KindWatch<T> {
         let streaming = self.streaming == Streaming::Yes;
         self.phase = Phase::Listing { streaming };
         self.verification = None;
-        (self.list_ticket, self.list_started_ms) = (self.requested_ticket, moment.now_ms);
+        self.list_ticket = self.requested_ticket;
+        self.list_started_ms = moment.now_ms;
         self.cache.begin_list();
-        self.want(match streaming {
-            true => Request::Watch { from: None, seconds: self.seconds(moment) },
-            false => Request::Page { limit: self.timing.page, continue_token: None },
+        self.want(if streaming {
+            Request::Watch { from: None, seconds: self.seconds(moment) }
+        } else {
+            Request::Page { limit: self.timing.page, continue_token: None }
         });
     }
 
@@ -227,7 +229,8 @@ impl<T: Watched> KindWatch<T> {
     }
 
     fn reset_backoff(&mut self) {
-        (self.failures, self.relisted) = (0, false);
+        self.failures = 0;
+        self.relisted = false;
     }
 
     fn mark_reachable(&mut self) {
@@ -239,7 +242,9 @@ impl<T: Watched> KindWatch<T> {
     /// Handles a page of a list.
     pub fn page(&mut self, moment: Moment, items: Vec<Item<T>>, version: Version, continue_token: Option<String>) {
         let Phase::Listing { streaming: false } = self.phase else { return };
-        items.into_iter().for_each(|item| self.cache.list_put(item));
+        for item in items.into_iter() {
+            self.cache.list_put(item);
+        }
         match continue_token {
             Some(_) => self.want(Request::Page { limit: self.timing.page, continue_token }),
             None => {
@@ -286,12 +291,14 @@ impl<T: Watched> KindWatch<T> {
     fn event(&mut self, event: Event<T>) {
         let (key, version) = match event {
             Event::Put(item) => {
-                let (key, version) = (item.key.clone(), item.version.clone());
+                let key = item.key.clone();
+                let version = item.version.clone();
                 self.cache.put(item);
                 (Some(key), version)
             }
             Event::Deleted(end) => {
-                let (key, version) = (end.key.clone(), end.version.clone());
+                let key = end.key.clone();
+                let version = end.version.clone();
                 self.cache.remove(end);
                 (Some(key), version)
             }
@@ -480,10 +487,7 @@ impl<T: Watched> KindWatch<T> {
                 verification.page = Some((self.last_id, None));
             }
         } else if self.is_watching() && self.verify_at_ms <= moment.now_ms {
-            match self.cache.needs_list() {
-                true => self.list(moment),
-                false => self.begin_verification(),
-            }
+            if self.cache.needs_list() { self.list(moment) } else { self.begin_verification() }
         }
         self.serve_tickets(moment);
     }

@@ -13,7 +13,8 @@ use crate::journal::members::MemberSet;
 pub struct MemberSets(Table);
 
 fn unpack(entry: Entry<'_>) -> MemberSet {
-    let (mut value, mut members) = (entry.value, Vec::new());
+    let mut value = entry.value;
+    let mut members = Vec::new();
     while !value.is_empty() {
         let len = take_number(&mut value);
         members.push(Arc::from(String::from_utf8_lossy(take(&mut value, len))));

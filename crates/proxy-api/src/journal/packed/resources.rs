@@ -82,7 +82,8 @@ impl<'a> PackedResource<'a> {
 
     /// Returns an owned copy.
     pub fn unpack(self) -> Resource {
-        let (key, body) = (self.key().to_key(), self.body().into());
+        let key = self.key().to_key();
+        let body = self.body().into();
         Resource { key, body, leaf: self.leaf(), secrets: self.secrets().collect() }
     }
 }
@@ -97,7 +98,9 @@ impl Resources {
         let compressed = lz4_flex::block::compress_with_dict(body, &dictionary(key.into()));
         let mut value = Vec::with_capacity(size_of_val(secrets) + compressed.len() + 6);
         put_number(secrets.len(), &mut value);
-        secrets.iter().for_each(|secret| value.extend_from_slice(&secret.0));
+        for secret in secrets.iter() {
+            value.extend_from_slice(&secret.0);
+        }
         put_number(body.len(), &mut value);
         value.extend_from_slice(&compressed);
         self.0.insert(Entry { bucket: key.bucket(), key: key.into(), digest: leaf, value: &value });

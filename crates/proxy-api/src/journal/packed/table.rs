@@ -50,7 +50,8 @@ pub(super) fn put_number(mut number: usize, out: &mut Vec<u8>) {
 
 /// Reads a number that [`put_number`] wrote.
 pub(super) fn take_number(bytes: &mut &[u8]) -> usize {
-    let (mut number, mut shift) = (0, 0);
+    let mut number = 0;
+    let mut shift = 0;
     while let Some((byte, rest)) = bytes.split_first() {
         *bytes = rest;
         number |= usize::from(byte & 0x7f) << shift;
@@ -100,9 +101,13 @@ fn digest_of(entry: &[u8]) -> Digest {
 /// Halves `bytes` between entries until each part fits into a page or is a single entry.
 fn split(bytes: &[u8], pages: &mut Vec<Box<[u8]>>) {
     let starts = entries_of(bytes).skip(1).map(|(range, _)| range.start);
-    match starts.min_by_key(|start| start.abs_diff(bytes.len() / 2)).filter(|_| bytes.len() > PAGE_BYTES) {
-        Some(middle) => [&bytes[..middle], &bytes[middle..]].into_iter().for_each(|half| split(half, pages)),
-        None => pages.push(bytes.into()),
+    match starts.min_by_key(|start| start.abs_diff(bytes.len() / 2)) {
+        Some(middle) if bytes.len() > PAGE_BYTES => {
+            for half in [&bytes[..middle], &bytes[middle..]].into_iter() {
+                split(half, pages);
+            }
+        }
+        _ => pages.push(bytes.into()),
     }
 }
 

@@ -106,7 +106,8 @@ impl MemberSet {
             return None;
         }
         let update = self.update(base, named);
-        let (bytes, size) = (update.encode_length_delimited_to_vec().into(), UpdateSize::of(&update));
+        let bytes = update.encode_length_delimited_to_vec().into();
+        let size = UpdateSize::of(&update);
         self.encoded.reserve_exact(1);
         self.encoded.push(EncodedUpdate { base, named, bytes, size });
         self.encoded.last()
@@ -130,7 +131,8 @@ impl MemberSets {
             return Some(Arc::clone(batch));
         }
         let changes = usize::try_from(self.version.saturating_sub(from)).unwrap_or(usize::MAX).min(max_updates);
-        let (mut sets, mut encoded) = (Vec::with_capacity(changes), Vec::with_capacity(changes * UPDATE_BYTES));
+        let mut sets = Vec::with_capacity(changes);
+        let mut encoded = Vec::with_capacity(changes * UPDATE_BYTES);
         let mut size = UpdateSize::default();
         for (version, slot) in self.by_version.range(from + 1..) {
             let set = &mut self.sets[*slot];
@@ -141,7 +143,8 @@ impl MemberSets {
             if sets.len() >= max_updates || encoded.len() >= limits::MEMBER_BATCH {
                 return None;
             }
-            let (id, named) = (set.id, !is_announced(set.id));
+            let id = set.id;
+            let named = !is_announced(set.id);
             let update = set.encoded_update(from, named)?;
             sets.push((id, named));
             encoded.extend_from_slice(&update.bytes);
@@ -191,7 +194,9 @@ mod tests {
     #[test]
     fn there_is_no_batch_past_the_window_a_deletion_or_an_oversized_set() {
         let mut sets = MemberSets::default();
-        ["a", "b"].into_iter().for_each(|name| put(&mut sets, name, 0));
+        for name in ["a", "b"].into_iter() {
+            put(&mut sets, name, 0);
+        }
         assert_eq!([2, 1].map(|window| sets.batch(0, window, |_| false).is_some()), [true, false]);
         for members in [None, Some(["x".repeat(limits::MEMBER + 1).into()].into())] {
             sets.set("a".into(), members, 1);

@@ -247,7 +247,8 @@ pub(super) async fn accept(
             }
         };
         let slot = pool.admit(address.ip()).await;
-        let (acceptor, ready) = (Arc::clone(&acceptor), ready.clone());
+        let acceptor = Arc::clone(&acceptor);
+        let ready = ready.clone();
         handshakes.spawn(async move {
             if let Some(connection) = acceptor.establish(tcp, address, slot).await {
                 // If the server has stopped, this drops the connection.

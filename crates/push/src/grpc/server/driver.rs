@@ -96,10 +96,13 @@ impl<H: SessionHandler> Driver<H> {
         welcome: Welcome<H::Context>,
         stream: SyncStream,
     ) -> Driver<H> {
-        let (ClientCertificate { identity: agent, not_after }, Welcome { fleet, name, context }) = (verified, welcome);
+        let ClientCertificate { identity: agent, not_after } = verified;
+        let Welcome { fleet, name, context } = welcome;
         // Register before reading the role so that no change is missed.
         let registered = listener.sessions.begin(&agent);
-        let (handler, signal, now) = (&listener.handler, &registered.signal, Instant::now());
+        let handler = &listener.handler;
+        let signal = &registered.signal;
+        let now = Instant::now();
         let role = handler.role();
         let last_role = role_now(&role, handler.still_leads());
         let authenticated = Agent { uid: agent.uid.as_str().into(), name };
@@ -190,7 +193,8 @@ impl<H: SessionHandler> Driver<H> {
     /// Passes the agent's messages to the session, as far as the rate limit allows.
     fn read(&mut self) -> Result<(), Closed> {
         // Each update of a batch may need a response of its own.
-        let (now, sent) = (Instant::now(), self.sent + self.state.session.member_updates_sent());
+        let now = Instant::now();
+        let sent = self.sent + self.state.session.member_updates_sent();
         loop {
             self.throttled_until = self.rate_limit.until(now, sent);
             if self.throttled_until.is_some() {
@@ -210,7 +214,8 @@ impl<H: SessionHandler> Driver<H> {
     /// Sends all ready messages. Each is built only when the stream can accept it; until then this returns `Pending`.
     fn write(&mut self) -> Result<Poll<()>, Closed> {
         while self.stream.poll_writable(&mut Context::from_waker(&self.stream_waker))?.is_ready() {
-            let (mut messages, mut may_have_keys) = (Vec::new(), false);
+            let mut messages = Vec::new();
+            let mut may_have_keys = false;
             while messages.len() < WRITE_BYTES
                 && let Some(message) = self.next_message()
             {

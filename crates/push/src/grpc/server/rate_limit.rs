@@ -43,7 +43,8 @@ impl MessageLimit {
         #[allow(clippy::cast_precision_loss)]
         let responses = sent.saturating_sub(self.sent) as f64 * RESPONSES;
         self.left = (self.left + time * PER_SECOND + responses).min(BURST);
-        (self.at, self.sent) = (now, sent);
+        self.at = now;
+        self.sent = sent;
     }
 }
 

@@ -68,7 +68,8 @@ impl SharedFleet {
     pub fn change<T>(&self, publish: impl FnOnce(&mut Fleet) -> T) -> T {
         let lanes = |fleet: &Fleet| ((fleet.serial(), fleet.may_push()), fleet.members().version());
         let (before, value, after) = self.with(|fleet| (lanes(fleet), publish(fleet), lanes(fleet)));
-        let (configuration, members) = (before.0 != after.0, before.1 != after.1);
+        let configuration = before.0 != after.0;
+        let members = before.1 != after.1;
         self.wake_if(|subscriber| {
             configuration && subscriber.configuration.load(Ordering::Relaxed)
                 || members && subscriber.members.load(Ordering::Relaxed)

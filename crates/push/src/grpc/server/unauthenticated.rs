@@ -81,7 +81,8 @@ impl Pool {
         }
         // The semaphore is never closed.
         let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
-        let (abort, mut table) = (AbortHandle::default(), self.table.lock());
+        let abort = AbortHandle::default();
+        let mut table = self.table.lock();
         let number = table.next;
         table.next += 1;
         table.insert(Stage::Accepted, source, number, abort.clone());

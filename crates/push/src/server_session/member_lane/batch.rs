@@ -46,7 +46,8 @@ impl MemberLane {
     }
 
     fn encode_batch(&mut self, fleet: &Fleet) -> Option<(Bytes, UpdateSize)> {
-        let (mut encoded, mut size) = (Vec::new(), UpdateSize::default());
+        let mut encoded = Vec::new();
+        let mut size = UpdateSize::default();
         while !self.is_full()
             && encoded.len() < limits::MEMBER_BATCH
             && let Some(update) = self.next_update(fleet)

@@ -41,7 +41,8 @@ pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) ->
             });
             findings.extend(overview.fleets.iter().flat_map(|fleet| agents(fleet, target)));
             findings.push(versions(overview));
-            let (check, all) = (Check("objects"), count(overview.objects, "object"));
+            let check = Check("objects");
+            let all = count(overview.objects, "object");
             findings.push(match overview.troubled {
                 0 => check.ok(format!("{all}, none with a warning")),
                 some => check.warning(format!("{all}, {some} with a warning"), suggestion("status", target)),
@@ -79,7 +80,8 @@ fn certificates(replicas: &[(String, Fetched<Replica>)], now: SystemTime) -> Opt
         let end = Duration::try_from_secs_f64(seconds.parse().ok()?).ok().filter(|end| !end.is_zero())?;
         Some((SystemTime::UNIX_EPOCH.checked_add(end)?, name))
     });
-    let (check, (end, name)) = (Check("certificates"), ends.min()?);
+    let check = Check("certificates");
+    let (end, name) = ends.min()?;
     Some(match end.duration_since(now) {
         Ok(left) => check.ok(format!("the controller certificates are valid for at least {}", format_duration(left))),
         Err(past) => check.failed(
@@ -119,7 +121,8 @@ fn agents(fleet: &FleetStatus, target: &Target) -> Vec<Finding> {
 }
 
 fn versions(overview: &Overview) -> Finding {
-    let (check, own) = (Check("versions"), env!("CARGO_PKG_VERSION"));
+    let check = Check("versions");
+    let own = env!("CARGO_PKG_VERSION");
     let agents = overview.fleets.iter().flat_map(|fleet| &fleet.agents);
     let proxies: BTreeSet<&str> = agents.map(|agent| agent.scalwsd.as_str()).filter(|one| !one.is_empty()).collect();
     let are_equal = overview.version == own && proxies.iter().all(|version| *version == own);

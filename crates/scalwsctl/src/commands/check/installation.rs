@@ -42,7 +42,8 @@ pub(super) fn crd(fetched: &Fetched<Value>, lacks_policy_crd: bool) -> Finding {
     let ours = &translate::objects::fleet_definition()["spec"]["versions"][0];
     let name = text(&ours["name"]);
     let served = list(&installed["spec"]["versions"]).iter().find(|one| one["name"] == name && one["served"] == true);
-    let Some(served) = served.filter(|_| is_true(installed, "Established")) else {
+    let served = if is_true(installed, "Established") { served } else { None };
+    let Some(served) = served else {
         return check.failed(format!("ProxyFleet {name} is not served"), fix);
     };
     match missing_field(&ours["schema"]["openAPIV3Schema"], &served["schema"]["openAPIV3Schema"]) {
@@ -137,7 +138,8 @@ fn unready(pod: &Value) -> (String, String) {
         return (message.unwrap_or("its node reports no status").to_owned(), describe);
     };
     let container = text(&status["name"]);
-    let (waiting, ended) = (&status["state"]["waiting"], &status["lastState"]["terminated"]);
+    let waiting = &status["state"]["waiting"];
+    let ended = &status["lastState"]["terminated"];
     let logs = format!("logs {name} -c {container}");
     match text(&waiting["reason"]) {
         "" if status["state"]["running"].is_null() => (format!("container {container} has exited"), logs),

@@ -27,7 +27,8 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
     if let Some(namespace) = installation.flag("--acme-namespace") {
         roles.extend(parse(ACME)?.into_iter().map(|role| (Some(namespace), role)));
     }
-    let (watched, mut denied) = (installation.values_of("--namespace"), Vec::new());
+    let watched = installation.values_of("--namespace");
+    let mut denied = Vec::new();
     for (scope, rule) in roles.iter().flat_map(|(scope, role)| list(&role["rules"]).iter().map(|rule| (*scope, rule))) {
         let is_off = |group: &str, flag| rule["apiGroups"][0] == group && installation.flag(flag) == Some("false");
         if is_off("gateway.networking.k8s.io", "--gateway-api") && rule["resources"][0] != "referencegrants"

@@ -133,8 +133,8 @@ impl Report {
     /// or if the URL has the port of the other scheme.
     fn new(mut fleets: Vec<(String, Resources)>, arguments: &ExplainArguments) -> Result<Option<Report>> {
         anyhow::ensure!(!fleets.is_empty(), "there is no fleet, so nothing is served");
-        let (host, all) =
-            (host(arguments)?, fleets.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", "));
+        let host = host(arguments)?;
+        let all = fleets.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
         let problem = if let Some((namespace, name)) = &arguments.fleet {
             fleets.retain(|(fleet, _)| *fleet == format!("{namespace}/{name}"));
             format!("there is no fleet {namespace}/{name}")
@@ -148,14 +148,15 @@ impl Report {
             return Ok(None);
         };
         let request = request(arguments)?;
-        let port = arguments.url.port_u16().filter(|_| request.raw.is_none());
+        let port = if request.raw.is_none() { arguments.url.port_u16() } else { None };
         if let Some(port) = port.filter(|port| resources.has_other_scheme(*port, request.tls)) {
             let scheme = if request.tls { "http" } else { "https" };
             print_error(&format!("port {port} serves {scheme}; use {scheme}:// or another port"));
             return Ok(None);
         }
         let explanation = explain(&resources, &request);
-        let (warnings, refused) = (Vec::new(), Vec::new());
+        let warnings = Vec::new();
+        let refused = Vec::new();
         Ok(Some(Report { fleet, explanation, warnings, refused, agents: None, stale_reason: None }))
     }
 

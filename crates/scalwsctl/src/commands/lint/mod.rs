@@ -245,7 +245,8 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
         }
     }
     for typos::Typo { path, object, reason, message } in &report.warnings {
-        let (text, reason) = (sanitize(&format!("{path}: {object}: {message}")), paint.faint(&format!("({reason})")));
+        let text = sanitize(&format!("{path}: {object}: {message}"));
+        let reason = paint.faint(&format!("({reason})"));
         out.push_str(&format!("{} {text} {reason}\n", paint.warn("warning:")));
     }
     if !report.files.is_empty() || !report.warnings.is_empty() {

@@ -68,7 +68,10 @@ fn mistyped_prefixes(object: &Object) -> impl Iterator<Item = String> {
     let meant = ProxySettings::default().ingress.annotations_prefix;
     object.metadata().annotations.iter().filter_map(move |(key, _)| {
         let (prefix, name) = key.split_once('/')?;
-        spelling::distance(prefix, &meant).filter(|_| prefix != meant)?;
+        if prefix == meant {
+            return None;
+        }
+        spelling::distance(prefix, &meant)?;
         Some(sanitize(&format!("annotation {key} is ignored; did you mean {meant}/{name}?"), 253))
     })
 }

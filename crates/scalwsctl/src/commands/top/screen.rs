@@ -45,7 +45,9 @@ impl Screen {
                 self.behind.push_front(agents.filter_map(|agent| agent.behind_us).max().unwrap_or(0));
                 self.behind.truncate(HISTORY);
                 overview.fleets.sort_by_key(is_healthy);
-                (self.source, self.overview, self.error) = (source, overview, None);
+                self.source = source;
+                self.overview = overview;
+                self.error = None;
             }
             Err(error) => self.error = Some(sanitize(&error.to_string())),
         }
@@ -70,7 +72,8 @@ impl Screen {
         head.extend(
             self.overview.paused.iter().map(|why| Line::from(format!("PAUSED: {}", sanitize(why))).red().reversed()),
         );
-        let (fleets, objects) = (self.fleets(), self.objects());
+        let fleets = self.fleets();
+        let objects = self.objects();
         let [top, body, keys] = Layout::vertical([Length(cells(head.len())), Fill(1), Length(1)]).areas(frame.area());
         let heights = [Length(cells(fleets.len() + 1)), Length(3), Fill(1), Length(cells(objects.len() + 1))];
         let [for_fleets, for_graph, for_agents, for_objects] = Layout::vertical(heights).areas(body);
@@ -108,7 +111,8 @@ impl Screen {
 
     fn graph(&self, frame: &mut Frame<'_>, area: Rect) {
         let shown: Vec<u64> = self.behind.iter().copied().take(area.width.into()).collect();
-        let (now, peak) = (shown.first().copied().unwrap_or(0), shown.iter().copied().max().unwrap_or(0));
+        let now = shown.first().copied().unwrap_or(0);
+        let peak = shown.iter().copied().max().unwrap_or(0);
         let [now_text, peak_text] = [now, peak].map(|age| if age == 0 { "none".to_owned() } else { micros(Some(age)) });
         let title = format!("Oldest unacknowledged change: {now_text} (peak: {peak_text})");
         let graph = Sparkline::default().data(shown).max(peak.max(SCALE)).direction(RenderDirection::RightToLeft);
@@ -129,9 +133,11 @@ impl Screen {
             // Keep the state column visible with long names.
             Length(cells(width).min(area.width.saturating_sub(14) / 2))
         };
-        let (name, node) = (widest(TITLES[0], |agent| &agent.name), widest(TITLES[1], |agent| &agent.node));
+        let name = widest(TITLES[0], |agent| &agent.name);
+        let node = widest(TITLES[1], |agent| &agent.node);
         let rows = agents.iter().map(|(_, agent)| {
-            let (lag, behind) = (micros(agent.lag_us), micros(agent.behind_us));
+            let lag = micros(agent.lag_us);
+            let behind = micros(agent.behind_us);
             let row =
                 Row::new([&agent.name, &agent.node, agent.state.as_str(), &lag, &behind, &agent.why].map(sanitize));
             match agent.state {

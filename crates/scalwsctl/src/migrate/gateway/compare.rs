@@ -82,7 +82,9 @@ pub(super) fn difference(
     if (reaches_backend && was_denied) || (is_admitted && lacks_policy) {
         return Err(format!("{request} would lose its access control"));
     }
-    if let Some(other) = after.source.as_ref().filter(|_| after.source != before.source).and_then(ingress_of) {
+    if after.source != before.source
+        && let Some(other) = after.source.as_ref().and_then(ingress_of)
+    {
         return Err(format!("Ingress {other} would serve {request}"));
     }
     if matches!(after.outcome, Outcome::Status(500..) | Outcome::Closed) && !was_denied {

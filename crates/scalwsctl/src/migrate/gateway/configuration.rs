@@ -90,7 +90,8 @@ impl Configuration {
             match (&loaded.name, &loaded.state, &loaded.claims) {
                 (TypedName::Host(name), State::Live(Body::Host(body)), _) if body.options != GATEWAY_LISTENER => {
                     let host = hosts.entry(&name.domain).or_default();
-                    (host.owner, host.tls) = (body.owner.as_str(), body.tls.as_ref().or(host.tls));
+                    host.owner = body.owner.as_str();
+                    host.tls = body.tls.as_ref().or(host.tls);
                 }
                 (TypedName::Fragment(name), _, Some(claims)) => {
                     let Some(ingress) = ingress_of(&name.source) else { continue };

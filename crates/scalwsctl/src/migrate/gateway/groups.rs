@@ -111,7 +111,8 @@ fn verify(input: &Input<'_>, state: &ClusterState, groups: &mut [Group<'_>]) -> 
     let any_near = groups.iter().any(is_near);
     for group in groups.iter_mut().filter(|group| group.output.is_ok() && (!any_near || is_near(group))) {
         let why = format!("the conversion would change how {domain} is served, which remains on an Ingress");
-        (group.output, has_changed) = (Err(why), true);
+        group.output = Err(why);
+        has_changed = true;
     }
     Ok(has_changed)
 }
@@ -128,7 +129,7 @@ fn replaced(state: &ClusterState, groups: &[Group<'_>]) -> Result<ClusterState> 
             let mut object = object.clone();
             let is_awaiting = output.awaiting_certificate.contains(id);
             // The routes must also be right once the certificate exists.
-            if let Some(tls) = object.pointer_mut("/spec/listeners/1/tls").filter(|_| is_awaiting) {
+            if is_awaiting && let Some(tls) = object.pointer_mut("/spec/listeners/1/tls") {
                 let name = "placeholder.invalid";
                 *tls = json!({ "certificateRefs": [{ "name": name }] });
                 let secret = ObjectId::new(ObjectKind::Secret, NamespacedName::new(&id.key().namespace, name));

@@ -134,7 +134,8 @@ impl router::Environment<(), Option<HostBody>> for Handler<'_> {
 impl Handler<'_> {
     /// Both variants of the result are final outcomes; `Err` only ends the steps early.
     fn host(&mut self) -> Result<Outcome, Outcome> {
-        let (configuration, request) = (self.configuration, self.request);
+        let configuration = self.configuration;
+        let request = self.request;
         let listener = ListenerName::tcp(if request.https { 443 } else { 80 });
         let table = configuration.router.find_host(listener, &request.host).ok_or(Outcome::NoRoute)?;
         let Some(host) = table.host().and_then(|host| host.as_ref().as_ref()) else { return self.route(&table) };

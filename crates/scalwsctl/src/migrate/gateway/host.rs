@@ -23,7 +23,7 @@ const RULES_MAX: usize = 16;
 const MATCHES_MAX: usize = 8;
 
 /// The kind of the routes on one listener, and the rules of each Ingress, in one list per route.
-type ListenerRules = (&'static str, BTreeMap<NamespacedName, Vec<Vec<Value>>>);
+type ListenerRules = (ObjectKind, BTreeMap<NamespacedName, Vec<Vec<Value>>>);
 
 /// Returns whether a listener for `wildcard` would match names of `other`. Its `*` matches any number of labels.
 pub(super) fn covers(wildcard: &Domain, other: &Domain) -> bool {
@@ -72,13 +72,15 @@ struct HostBuilder<'a> {
 
 impl HostBuilder<'_> {
     fn build(mut self) -> Result<(), String> {
-        let (domain, host) = (self.domain, self.host);
+        let domain = self.domain;
+        let host = self.host;
         let paths = paths::convert(&host.routes, host.is_protected)?;
         // A GRPCRoute cannot match a regex on the path, and generated requests may miss it.
         if paths.iter().any(|path| matches!(path.path, PathMatch::Regex(_)) && self.uses_http2(path.route)) {
             return Err(format!("{domain} has a gRPC backend and regex paths"));
         }
-        let (mut passthrough, mut awaits_certificate) = (None, false);
+        let mut passthrough = None;
+        let mut awaits_certificate = false;
         let secure = match host.tls {
             Some(HostTls::Terminate { client_auth: Some(_), .. }) => {
                 return Err(format!(
@@ -163,7 +165,8 @@ impl HostBuilder<'_> {
 
     /// Returns the `tls` of the listener for a host that has the default certificate, or `None` for no listener.
     fn without_certificate(&mut self) -> Result<Option<Value>, String> {
-        let (input, domain) = (self.input, self.domain);
+        let input = self.input;
+        let domain = self.domain;
         let drafts = self
             .host
             .ingresses
@@ -208,7 +211,8 @@ impl HostBuilder<'_> {
     /// Adds the Gateway and returns its name. `secure` is the protocol and `tls` of the listener on port 443.
     fn gateway(&mut self, secure: Option<(&str, Value)>) -> String {
         let listener = |protocol: &str, port: u16, tls: Value| {
-            let (name, hostname) = (protocol.to_ascii_lowercase(), self.hostname());
+            let name = protocol.to_ascii_lowercase();
+            let hostname = self.hostname();
             without_empty(json!({ "name": name, "hostname": hostname, "port": port, "protocol": protocol, "tls": tls }))
         };
         let mut listeners = vec![listener("HTTP", 80, Value::Null)];
@@ -227,8 +231,9 @@ impl HostBuilder<'_> {
         let is_grpc = paths.iter().all(|path| self.uses_http2(path.route));
         let as_grpc = rules.iter().map(|rules| rules.iter().map(rule::to_grpc).collect::<Option<Vec<_>>>());
         let mut kind = ObjectKind::HttpRoute;
-        if let Some(converted) = as_grpc.collect::<Option<Vec<_>>>().filter(|_| is_grpc) {
-            (kind, rules) = (ObjectKind::GrpcRoute, converted);
+        if is_grpc && let Some(converted) = as_grpc.collect::<Option<Vec<_>>>() {
+            kind = ObjectKind::GrpcRoute;
+            rules = converted;
         }
         let mut routes: BTreeMap<_, Vec<Vec<Value>>> = BTreeMap::new();
         for (path, rules) in paths.iter().zip(rules) {
@@ -245,7 +250,7 @@ impl HostBuilder<'_> {
 
     /// Adds the routes. An Ingress with the same rules on both listeners gets one route for both.
     fn routes(&mut self, gateway: &str, http: ListenerRules, https: Option<ListenerRules>) {
-        let (secure_kind, mut secure) = https.unwrap_or_default();
+        let (secure_kind, mut secure) = https.unwrap_or((ObjectKind::HttpRoute, BTreeMap::new()));
         for (ingress, routes) in http.1 {
             match secure.remove(&ingress) {
                 None => self.route(&ingress, http.0, "", gateway, &["http"], routes),

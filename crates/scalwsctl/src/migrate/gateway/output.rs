@@ -38,9 +38,11 @@ impl Output {
         wanted: &ObjectId,
         spec: Value,
     ) -> String {
-        let (kind, key) = (wanted.kind(), wanted.key());
+        let kind = wanted.kind();
+        let key = wanted.key();
         let base = key.name[..key.name.floor_char_boundary(NAME_MAX)].trim_end_matches(['-', '.']);
-        let (mut id, mut number) = (ObjectId::new(kind, NamespacedName::new(&key.namespace, base)), 1);
+        let mut id = ObjectId::new(kind, NamespacedName::new(&key.namespace, base));
+        let mut number = 1;
         while *specs.entry(id.clone()).or_insert_with(|| spec.clone()) != spec {
             number += 1;
             id = ObjectId::new(kind, NamespacedName::new(&key.namespace, format!("{base}-{number}")));

@@ -117,7 +117,8 @@ fn cors(cors: &Cors) -> Value {
 /// The `RequestRedirect` filter would always keep the query.
 pub(super) fn redirect(status: u16, url: &UrlTemplate) -> Option<Value> {
     let pieces = [&url.origin.0[..], &url.target.0[..]].concat();
-    let (mut rest, mut url) = (&pieces[..], String::new());
+    let mut rest = &pieces[..];
+    let mut url = String::new();
     while !rest.is_empty() {
         let (name, length) = match rest {
             [Piece::Text(text), after @ ..] => {

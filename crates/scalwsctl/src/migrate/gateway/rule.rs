@@ -41,7 +41,7 @@ impl RuleBuilder<'_> {
         let route =
             path.route.action.filter(|route| !matches!(route.action, Action::Respond(_))).ok_or_else(unserved)?;
         let mut rule = json!({ "matches": [{ "path": path.to_json()? }] });
-        if let Some(redirect) = route.to_https.as_ref().filter(|_| !https) {
+        if !https && let Some(redirect) = route.to_https.as_ref() {
             let port = (redirect.port != 443).then_some(redirect.port);
             let redirect = without_empty(json!({ "scheme": "https", "port": port, "statusCode": redirect.status }));
             rule["filters"] = json!([{ "type": "RequestRedirect", "requestRedirect": redirect }]);
@@ -59,7 +59,8 @@ impl RuleBuilder<'_> {
             return Ok(vec![rule]);
         }
         let mut filters = self.policies(ingress, route)?;
-        let hsts = self.input.configuration.listener(443).and_then(|options| options.hsts.as_ref()).filter(|_| https);
+        let hsts =
+            if https { self.input.configuration.listener(443).and_then(|options| options.hsts.as_ref()) } else { None };
         filters.extend(response_headers(ingress, &route.response_headers, hsts)?);
         let forward = match &route.action {
             Action::Forward(forward) => forward,
@@ -140,8 +141,9 @@ impl RuleBuilder<'_> {
         let mut target = without_empty(target);
         target["group"] = json!("");
         let mut validation = json!({ "hostname": tls.server_name });
-        match self.input.annotation(ingress, "proxy-ssl-secret").rsplit('/').next().filter(|_| tls.ca_bundle.is_some())
-        {
+        let written = self.input.annotation(ingress, "proxy-ssl-secret");
+        let ca_secret = if tls.ca_bundle.is_some() { written.rsplit('/').next() } else { None };
+        match ca_secret {
             Some(name) => validation["caCertificateRefs"] = json!([{ "group": "", "kind": "Secret", "name": name }]),
             None => validation["wellKnownCACertificates"] = json!("System"),
         }
@@ -162,7 +164,8 @@ impl RuleBuilder<'_> {
 
     /// Returns a copy of `rule` for each header and cookie that selects a backend, and then the weighted rule.
     fn canary(&mut self, ingress: &NamespacedName, mut rule: Value, canary: &Canary) -> Result<Vec<Value>, String> {
-        let (mut main, mut other) = (rule["backendRefs"][0].clone(), self.backend(ingress, &canary.pool)?);
+        let mut main = rule["backendRefs"][0].clone();
+        let mut other = self.backend(ingress, &canary.pool)?;
         let config::CanaryRule { header, cookie, weight, total, .. } = &canary.rule;
         if *total > WEIGHT_MAX {
             return Err(format!("the canary-weight-total for Ingress {ingress} exceeds {WEIGHT_MAX}"));
@@ -190,7 +193,8 @@ impl RuleBuilder<'_> {
             rules.push(rule);
         }
         if *weight > 0 {
-            (main["weight"], other["weight"]) = (json!(total.saturating_sub(*weight)), json!(weight));
+            main["weight"] = json!(total.saturating_sub(*weight));
+            other["weight"] = json!(weight);
             rule["backendRefs"] = json!([main, other]);
         }
         rules.push(rule);
@@ -253,7 +257,8 @@ fn request_filters(path: &ConvertedPath<'_>, forward: &ForwardAction) -> Result<
 
 /// Converts an HTTPRoute rule with one match to a GRPCRoute rule, if it needs nothing that only an HTTPRoute has.
 pub(super) fn to_grpc(rule: &Value) -> Option<Value> {
-    let (path, headers) = (&rule["matches"][0]["path"], &rule["matches"][0]["headers"]);
+    let path = &rule["matches"][0]["path"];
+    let headers = &rule["matches"][0]["headers"];
     let is_identifier = |text: &str| {
         text.starts_with(|c: char| !c.is_ascii_digit()) && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
     };

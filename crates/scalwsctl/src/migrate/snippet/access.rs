@@ -18,7 +18,8 @@ pub(super) fn entry(directive: &Directive) -> Converted<AccessEntry> {
 
 /// Returns the rules that deny what `entries` deny, among the requests that meet `when`.
 pub(super) fn rules(entries: &[AccessEntry], when: &[Value]) -> Vec<Rule> {
-    let (mut rules, mut allowed) = (Vec::new(), Vec::new());
+    let mut rules = Vec::new();
+    let mut allowed = Vec::new();
     for run in entries.chunk_by(|a, b| a.allows == b.allows) {
         let ranges: Option<Vec<&String>> = run.iter().map(|entry| entry.range.as_ref()).collect();
         if run[0].allows {
@@ -38,8 +39,8 @@ pub(super) fn rules(entries: &[AccessEntry], when: &[Value]) -> Vec<Rule> {
 /// Returns the ranges if `entries` allow only these and deny all other clients.
 pub(super) fn allow_list(entries: &[AccessEntry]) -> Option<Vec<&str>> {
     let (last, allowed) = entries.split_last()?;
-    let ranges = allowed.iter().map(|entry| entry.range.as_deref().filter(|_| entry.allows));
-    ranges.collect::<Option<_>>().filter(|_| !allowed.is_empty() && !last.allows && last.range.is_none())
+    let ranges = allowed.iter().map(|entry| if entry.allows { entry.range.as_deref() } else { None });
+    if !allowed.is_empty() && !last.allows && last.range.is_none() { ranges.collect::<Option<_>>() } else { None }
 }
 
 /// Converts a `limit_except` block, among the requests that meet `when`.

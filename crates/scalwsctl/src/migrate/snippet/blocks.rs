@@ -51,7 +51,8 @@ struct Converter<'a> {
 
 /// Converts a snippet, whole or not at all.
 pub(super) fn convert(text: &str, scope: Scope<'_>) -> Converted<Conversion> {
-    let (mut directives, mut out) = (parse(text)?, Conversion::default());
+    let mut directives = parse(text)?;
+    let mut out = Conversion::default();
     omit(&mut directives, scope.omitted, &mut out);
     let mut converter = Converter { scope, out, nested_headers: Vec::new() };
     converter.top_level(&directives)?;
@@ -150,7 +151,8 @@ impl<'a> Converter<'a> {
                         branches.push(branch);
                     }
                     ("return", _) => {
-                        let (when, out) = (when.clone(), &mut self.out);
+                        let when = when.clone();
+                        let out = &mut self.out;
                         rules.push(responses::of_return(directive, when, content_type, variables, scope, out)?);
                     }
                     ("rewrite", _) => {
@@ -246,12 +248,14 @@ impl<'a> Converter<'a> {
             Modifier::Regex => "regex",
             Modifier::Prefix | Modifier::PreferredPrefix => "prefix",
         };
-        let (when, body) = (vec![json!({ "path": { key: [&path] } })], directive.children());
+        let when = vec![json!({ "path": { key: [&path] } })];
+        let body = directive.children();
         // Report the directive that makes the location forward, rather than the headers that come with it.
         if let Some(pass) = body.iter().find(|child| ["proxy_pass", "grpc_pass"].contains(&child.name.as_str())) {
             return Err(pass.unsupported(switches::alternative(pass)));
         }
-        let (mut rules, mut entries) = (Vec::new(), Vec::new());
+        let mut rules = Vec::new();
+        let mut entries = Vec::new();
         for child in body.iter().filter(|child| !SCRIPT.contains(&child.name.as_str())) {
             match child.name.as_str() {
                 "allow" | "deny" => entries.push(access::entry(child)?),

@@ -71,7 +71,9 @@ pub(super) fn regex(directive: &Directive, text: &str, any_case: bool) -> Conver
 /// Unescapes `\<` and `\>`, which are literals in PCRE and word boundaries here. Returns `None` if a character class
 /// has `&&`, `--` or `~~`, which are set operations only here.
 fn from_pcre(text: &str) -> Option<String> {
-    let (mut regex, mut depth, mut chars) = (String::new(), 0_usize, text.chars().peekable());
+    let mut regex = String::new();
+    let mut depth = 0_usize;
+    let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         match c {
             '\\' => {

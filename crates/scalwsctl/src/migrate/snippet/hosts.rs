@@ -129,13 +129,13 @@ fn outranking(location: &Location, siblings: &[Location], paths: &Paths) -> Conv
         }
         _ => paths.exact.iter().filter(is_below).collect(),
     };
-    let mut prefixes = Vec::from_iter(paths.prefixes.iter().filter(is_below).filter(|_| is_prefix));
+    let mut prefixes = if is_prefix { Vec::from_iter(paths.prefixes.iter().filter(is_below)) } else { Vec::new() };
     if location.modifier == Modifier::PreferredPrefix {
         let plain = siblings.iter().filter(|sibling| sibling.modifier == Modifier::Prefix);
         prefixes.extend(plain.map(|sibling| &sibling.path).filter(is_below));
     }
-    let regexes = paths.regexes.iter().filter(|_| location.modifier == Modifier::Prefix);
-    let regexes = regexes.map(|regex| conditions::regex(&location.directive, &format!("^{regex}"), true));
+    let regexes = if location.modifier == Modifier::Prefix { Vec::from_iter(&paths.regexes) } else { Vec::new() };
+    let regexes = regexes.into_iter().map(|regex| conditions::regex(&location.directive, &format!("^{regex}"), true));
     let lists = [
         ("exact", json!(exact)),
         ("prefix", json!(prefixes)),

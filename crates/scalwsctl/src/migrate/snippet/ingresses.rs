@@ -48,7 +48,8 @@ pub(in crate::migrate) fn convert(inventory: &Inventory, nginx: &Nginx, omitted:
     let mut converter = Converter { by_host: BTreeMap::new(), results: BTreeMap::new(), has_default_allow_list };
     for ingress in &all {
         let is_canary = ingress.uses("canary");
-        for host in ingress.hosts().into_iter().filter(|_| !is_canary) {
+        let hosts = if is_canary { BTreeSet::new() } else { ingress.hosts() };
+        for host in hosts {
             converter.by_host.entry(host).or_default().push(ingress);
         }
         for (name, context) in KINDS.into_iter().filter(|(name, _)| !ingress.value(name).is_empty()) {
@@ -82,7 +83,8 @@ impl<'a> Converter<'a> {
 
     /// Builds the policy of each Ingress, or returns the snippets that prevent it.
     fn round(&self, all: &'a [NginxIngress]) -> Result<(Hosts<'a>, Vec<Merged>), Failures<'a>> {
-        let (mut hosts, mut failures) = (Hosts::new(), Failures::new());
+        let mut hosts = Hosts::new();
+        let mut failures = Failures::new();
         for (&name, ingresses) in &self.by_host {
             let owners = Vec::from_iter(ingresses.iter().copied().filter(|one| !one.value(SERVER).is_empty()));
             let effective = owners.iter().filter_map(|one| Some((*one, self.converted(one.key(), SERVER)?)));
@@ -201,7 +203,8 @@ impl<'a> Converter<'a> {
                 None => {}
             }
         }
-        for name in ingress.hosts().into_iter().filter(|_| !ingress.uses("canary")) {
+        let names = if ingress.uses("canary") { BTreeSet::new() } else { ingress.hosts() };
+        for name in names {
             if let Some(host) = hosts.get(name) {
                 let text = format!("its RoutePolicy includes the snippet of {}, which covers {name}", host.owner);
                 remarks.extend((host.owner != key).then(|| Remark::new(Compatibility::Same, SERVER, text)));
@@ -245,7 +248,8 @@ impl<'a> Converter<'a> {
             let text = original["metadata"]["annotations"][name].as_str().unwrap_or_default();
             Vec::from_iter(text.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned))
         };
-        let (mut policies, before) = (listed(POLICY), listed(REPLACES_SNIPPETS));
+        let mut policies = listed(POLICY);
+        let before = listed(REPLACES_SNIPPETS);
         let name = policy_name(key, &policies, inventory);
         // A policy from an earlier run is overwritten, so only a replacement that the owner wrote stays valid.
         let by_hand = if policies.contains(&name) { &[] } else { &before[..] };

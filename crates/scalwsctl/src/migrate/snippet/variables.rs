@@ -48,7 +48,8 @@ pub(super) fn expand(directive: &Directive, text: &str, variables: &Variables, s
 
 /// Writes `${name}` as `$name` where that is unambiguous.
 fn without_braces(text: &str) -> String {
-    let (mut short, mut previous) = (String::new(), None);
+    let mut short = String::new();
+    let mut previous = None;
     for (literal, name) in split(text) {
         match previous {
             Some(name) if literal.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_') => {
@@ -76,7 +77,10 @@ fn unknown(name: &str, variables: &Variables) -> String {
 
 /// Returns the value of a variable that is the same for all paths of the Ingress.
 fn constant(name: &str, scope: Scope<'_>) -> Option<String> {
-    let ingress = scope.ingress.filter(|_| scope.context != Context::Server)?;
+    if scope.context == Context::Server {
+        return None;
+    }
+    let ingress = scope.ingress?;
     let mut values: BTreeSet<String> = match name {
         "namespace" => [ingress.key().namespace.to_string()].into(),
         // A snippet that enables the cache is not converted.
@@ -89,7 +93,7 @@ fn constant(name: &str, scope: Scope<'_>) -> Option<String> {
         }
         _ => return None,
     };
-    values.pop_first().filter(|_| values.is_empty())
+    if values.len() == 1 { values.pop_first() } else { None }
 }
 
 /// Returns the RoutePolicy's name for a variable of nginx or ingress-nginx.

@@ -96,7 +96,10 @@ impl Watch {
         } else {
             self.directory.step(now)
         };
-        let index = self.directory.index().filter(|_| update.listed.is_some() || !update.observed.is_empty())?;
+        if update.listed.is_none() && update.observed.is_empty() {
+            return None;
+        }
+        let index = self.directory.index()?;
         Some(endpoints::loopback(index.objects().filter_map(|object| match &**object {
             Object::EndpointSlice(slice) => Some(slice),
             _ => None,

@@ -193,7 +193,7 @@ impl Flows {
             };
         }
         let flow = Flow::open(snapshot, route, || {
-            let listener = snapshot.listeners.get(&self.listener).filter(|_| route.is_logged());
+            let listener = if route.is_logged() { snapshot.listeners.get(&self.listener) } else { None };
             let format = listener.map_or(AccessLogFormat::Off, |listener| listener.options.access_log);
             let telemetry = Arc::clone(&self.proxy.telemetry);
             let mut record = StreamRecord::new(telemetry, StreamProtocol::Udp, key.client, self.listener.port, format);
@@ -201,7 +201,9 @@ impl Flows {
             record
         })?;
         let (id, evicted) = self.table.insert(key, flow, now_ms);
-        evicted.into_iter().for_each(|flow| self.evict(flow));
+        for flow in evicted.into_iter() {
+            self.evict(flow);
+        }
         if let Some(Flow { state: State::Forwarded(upstream), .. }) = self.table.get_mut(id)
             && epoll::add(members, &upstream.socket, epoll::EventData::new_u64(id), epoll::EventFlags::IN).is_err()
         {

@@ -46,7 +46,8 @@ impl ListenerSocket {
 
     /// Receives one datagram and returns its length.
     pub(super) fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, FlowKey)> {
-        let (mut buffers, mut control) = ([IoSliceMut::new(buffer)], Control([0; 128]));
+        let mut buffers = [IoSliceMut::new(buffer)];
+        let mut control = Control([0; 128]);
         let message =
             recvmsg::<SockaddrStorage>(self.as_raw_fd(), &mut buffers, Some(&mut control.0), MsgFlags::empty())?;
         let local = message.cmsgs()?.find_map(|control| match control {

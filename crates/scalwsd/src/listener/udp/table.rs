@@ -60,7 +60,9 @@ fn source(key: FlowKey) -> IpAddr {
 
 impl<T> FlowTable<T> {
     pub(super) fn new(budget: Arc<FlowBudget>) -> FlowTable<T> {
-        let (entries, ids, by_source) = (HashMap::new(), HashMap::new(), HashMap::new());
+        let entries = HashMap::new();
+        let ids = HashMap::new();
+        let by_source = HashMap::new();
         FlowTable { budget, entries, ids, by_use: BTreeMap::new(), by_source, sequence: 0 }
     }
 
@@ -83,7 +85,8 @@ impl<T> FlowTable<T> {
         self.by_use.remove(&entry.last_use);
         of_source.remove(&entry.last_use);
         self.sequence += 1;
-        (entry.last_use, entry.last_use_ms) = (self.sequence, now_ms);
+        entry.last_use = self.sequence;
+        entry.last_use_ms = now_ms;
         self.by_use.insert(entry.last_use, id);
         of_source.insert(entry.last_use);
         Some((entry.key, &mut entry.flow))

@@ -42,7 +42,7 @@ impl Hash {
             ["5" | "6", salt, _] if !salt.starts_with("rounds=") => sha_crypt(),
             ["5" | "6", rounds, _, _] => {
                 let rounds = rounds.strip_prefix("rounds=")?.parse().ok()?;
-                sha_crypt().filter(|_| SHA_CRYPT_ROUNDS.contains(&rounds))
+                if SHA_CRYPT_ROUNDS.contains(&rounds) { sha_crypt() } else { None }
             }
             ["1", salt, digest] => Some(Hash::Md5Crypt { prefix: "$1$", salt: salt.into(), digest: digest.into() }),
             ["apr1", salt, digest] => {

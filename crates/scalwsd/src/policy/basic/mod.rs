@@ -78,7 +78,10 @@ struct Credentials {
 impl Credentials {
     fn of(headers: &HeaderMap) -> Option<Credentials> {
         let mut lines = headers.get_all(AUTHORIZATION).iter();
-        let only = lines.next().filter(|_| lines.next().is_none())?;
+        let only = lines.next()?;
+        if lines.next().is_some() {
+            return None; // Repeated Authorization headers are ambiguous.
+        }
         let (_, encoded) =
             only.to_str().ok()?.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
         Credentials::new(STANDARD_NO_PAD.decode(encoded.trim().trim_end_matches('=')).ok()?)

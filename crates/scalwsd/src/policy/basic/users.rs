@@ -38,7 +38,8 @@ impl fmt::Debug for Users {
 impl Users {
     /// Parses `name:hash[:comment]` lines and skips all others. The first entry for a name wins.
     pub(super) fn read(file: &[u8]) -> Users {
-        let (mut names, mut users) = (HashMap::new(), Vec::new());
+        let mut names = HashMap::new();
+        let mut users = Vec::new();
         for line in file.split(|b| *b == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.starts_with(b"#")) {
             let mut fields = line.split(|b| *b == b':');
             let (Some(name @ [_, ..]), Some(hash)) = (fields.next(), fields.next()) else { continue };

@@ -139,7 +139,10 @@ fn verify(token: &str, header: &Header, keys: &KeySet, validation: &Validation) 
 /// Returns `None` for a repeated header, of which the backend could use a value that was not validated.
 fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     let mut lines = headers.get_all(AUTHORIZATION).iter();
-    let only = lines.next().filter(|_| lines.next().is_none())?;
+    let only = lines.next()?;
+    if lines.next().is_some() {
+        return None; // Repeated Authorization headers are ambiguous.
+    }
     let (scheme, token) = only.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim_start_matches(' '))
 }

@@ -122,7 +122,8 @@ impl RemoteKeys {
 
     /// Starts a fetch unless the last one is recent. Returns a channel that closes when the latest fetch ends.
     fn start_fetch(&self) -> watch::Receiver<()> {
-        let (mut cache, now) = (self.cache.lock(), clock::now_ms());
+        let mut cache = self.cache.lock();
+        let now = clock::now_ms();
         if let Some((_, done)) = cache.fetch.as_ref().filter(|(began, _)| now < began + FETCH_INTERVAL_MS) {
             return done.clone();
         }

@@ -38,7 +38,8 @@ impl MemoryBuffer {
 
     /// Appends all of `more`, or returns `false`. Capacity depends on bytes received, never on a declared length.
     pub(super) fn push(&mut self, more: &[u8]) -> bool {
-        let (needed, reserved) = (self.bytes.len() + more.len(), self.bytes.capacity());
+        let needed = self.bytes.len() + more.len();
+        let reserved = self.bytes.capacity();
         if needed > reserved {
             let capacity = needed.next_power_of_two().min(self.max_bytes);
             if capacity < needed || !self.reservation.grow_to(capacity.saturating_sub(FREE_BYTES) as u64) {
@@ -202,7 +203,8 @@ impl BodyReader {
     pub(super) fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
         let Some(reader) = &mut self.file else { return Poll::Ready(Ok(std::mem::take(&mut self.memory))) };
         let reading = reader.reading.get_or_insert_with(|| {
-            let (file, offset) = (Arc::clone(&reader.file), reader.offset);
+            let file = Arc::clone(&reader.file);
+            let offset = reader.offset;
             spawn_blocking(move || file.read(offset))
         });
         let read = ready!(Pin::new(reading).poll(cx));

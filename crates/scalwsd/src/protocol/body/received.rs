@@ -79,7 +79,8 @@ impl ReceivedBody {
             return ReceivedBody::default();
         }
         let remaining = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-        let (inbox, flow_control) = (Arc::default(), stream.flow_control().clone());
+        let inbox = Arc::default();
+        let flow_control = stream.flow_control().clone();
         let mut receiving = Box::pin(receive(stream, Arc::clone(&inbox)));
         // A short body has often arrived already, and needs no task.
         let is_pending = receiving.as_mut().now_or_never().is_none();
@@ -120,7 +121,8 @@ async fn receive(mut stream: RecvStream, inbox: Arc<Mutex<Inbox>>) {
     let deliver = |data: &[u8], last, is_closed| {
         let mut inbox = inbox.lock();
         inbox.data.extend_from_slice(data);
-        (inbox.last, inbox.is_closed) = (last, is_closed);
+        inbox.last = last;
+        inbox.is_closed = is_closed;
         inbox.update_reservation();
         inbox.reader.take().into_iter().for_each(Waker::wake);
     };

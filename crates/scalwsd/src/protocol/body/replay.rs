@@ -66,7 +66,9 @@ impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> Replay<B> {
             self.offset += unread.len();
             return Poll::Ready(Some(Ok(Frame::data(Bytes::copy_from_slice(unread)))));
         }
-        if let Some(trailers) = shared.trailers.as_ref().filter(|_| !self.has_read_trailers) {
+        if !self.has_read_trailers
+            && let Some(trailers) = shared.trailers.as_ref()
+        {
             self.has_read_trailers = true;
             return Poll::Ready(Some(Ok(Frame::trailers(trailers.clone()))));
         }

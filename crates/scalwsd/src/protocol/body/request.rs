@@ -149,8 +149,10 @@ impl RequestBody {
     pub fn keep_for_replay(&mut self, account: &Account, max_bytes: usize) {
         if self.rest.is_some() {
             let buffer = MemoryBuffer::new(account.buffers.requests.share(&account.namespace), max_bytes);
-            let (progress, source) = (self.progress.clone(), std::mem::take(self));
-            (self.progress, self.replay) = (progress, Some(Box::new(Replay::new(source, buffer))));
+            let progress = self.progress.clone();
+            let source = std::mem::take(self);
+            self.progress = progress;
+            self.replay = Some(Box::new(Replay::new(source, buffer)));
         }
     }
 
@@ -183,14 +185,16 @@ impl RequestBody {
         if !length.is_none_or(fits) {
             return Ok(());
         }
-        let (mut writer, read_timeout) = (BodyWriter::new(account), rest.unread.read_timeout);
+        let mut writer = BodyWriter::new(account);
+        let read_timeout = rest.unread.read_timeout;
         loop {
             let frame = timeout(read_timeout, std::future::poll_fn(|cx| rest.poll_next(cx))).await;
             let frame = frame.map_err(|_| BodyError::TimedOut)?.transpose()?;
             let Some(Ok(data)) = frame.map(Frame::into_data) else { break };
             // Most bodies arrive in one frame, which needs no copy.
             if rest.is_finished() && writer.is_empty() {
-                (self.buffered, self.rest) = (data.into(), None);
+                self.buffered = data.into();
+                self.rest = None;
                 return Ok(());
             }
             let appended;
@@ -252,7 +256,9 @@ impl Remaining {
             self.unread.incoming = None;
             if let Some(Tap { buffer, receivers }) = self.tap.take() {
                 let copy = buffer.freeze();
-                receivers.into_iter().for_each(|receiver| receiver(copy.clone()));
+                for receiver in receivers.into_iter() {
+                    receiver(copy.clone());
+                }
             }
         }
         Poll::Ready(frame.map(Ok))
@@ -311,7 +317,10 @@ impl Drop for UnreadBody {
     /// Closing while the client is sending would reset the connection and discard the response (RFC 9112 section 9.6).
     fn drop(&mut self) {
         // Reading would send 100 Continue and start the upload.
-        let Some(mut incoming) = self.incoming.take().filter(|_| !self.awaits_continue) else { return };
+        if self.awaits_continue {
+            return;
+        }
+        let Some(mut incoming) = self.incoming.take() else { return };
         let reading = async move { while let Ok(Some(Ok(_))) = timeout(LINGER.0, incoming.frame()).await {} };
         if Handle::try_current().is_ok() {
             budget::spawn(async { timeout(LINGER.1, reading).await });

@@ -133,7 +133,8 @@ pub fn clean_trailers(trailers: &mut HeaderMap) {
 /// and `-` are dropped, because many applications treat those characters as `-`.
 pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bool) -> HeaderValue {
     let options = origin.options;
-    let (forwarded, trusted) = (origin.forwarded(headers), origin.trusts_all_headers());
+    let forwarded = origin.forwarded(headers);
+    let trusted = origin.trusts_all_headers();
     // Remove hop-by-hop headers first, so that `Connection` cannot remove the headers set below.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
     remove_hop_by_hop_and(headers, |name| match name {

@@ -171,7 +171,7 @@ impl<'a> Origin<'a> {
     }
 
     fn forwarded_for(&self, forwarded: &Forwarded, client: &HeaderValue) -> HeaderValue {
-        let list = forwarded.addresses.as_ref().filter(|_| self.options.append_forwarded);
+        let list = if self.options.append_forwarded { forwarded.addresses.as_ref() } else { None };
         list.and_then(|list| joined([list, &address(self.peer)])).unwrap_or_else(|| client.clone())
     }
 

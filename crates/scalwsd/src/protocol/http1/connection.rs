@@ -185,7 +185,8 @@ impl Connection {
     pub(crate) fn body(&self, framing: Framing, sends_continue: bool) -> Option<IncomingBody> {
         (framing != Framing::Length(0)).then(|| {
             let mut shared = self.0.lock();
-            (shared.body, shared.interim) = (BodyState::Reading, sends_continue.then_some(CONTINUE));
+            shared.body = BodyState::Reading;
+            shared.interim = sends_continue.then_some(CONTINUE);
             IncomingBody { connection: Some(self.clone()), decoder: Decoder::new(framing) }
         })
     }
@@ -290,7 +291,8 @@ impl Connection {
                     Ok(data) if data.is_empty() => continue,
                     Ok(data) => data,
                     Err(frame) => {
-                        if let Some(trailers) = frame.trailers_ref().filter(|_| std::mem::take(&mut is_chunked)) {
+                        if is_chunked && let Some(trailers) = frame.trailers_ref() {
+                            is_chunked = false;
                             encode::last_chunk(out, trailers, declared);
                         }
                         // The body completes its bookkeeping when it is polled to its end.

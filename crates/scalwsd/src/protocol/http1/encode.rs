@@ -42,13 +42,14 @@ pub fn request<B>(out: &mut Vec<u8>, request: &Request<B>, framing: Framing) {
     }
     out.extend_from_slice(b" HTTP/1.1\r\n");
     let is_implicit = framing == Framing::Length(0) && !request.headers().contains_key(CONTENT_LENGTH);
-    fields(out, request.headers(), request.extensions().get(), Some(framing).filter(|_| !is_implicit));
+    fields(out, request.headers(), request.extensions().get(), (!is_implicit).then_some(framing));
     out.extend_from_slice(b"\r\n");
 }
 
 /// Appends a response head, with a `Date` if it has none (RFC 9110 section 6.6.1). `None` declares no framing.
 pub fn response<B>(out: &mut Vec<u8>, response: &Response<B>, version: Version, framing: Option<Framing>) {
-    let (status, spelling) = (response.status(), response.extensions().get::<Spelling>());
+    let status = response.status();
+    let spelling = response.extensions().get::<Spelling>();
     out.extend_from_slice(if version == Version::HTTP_10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
     out.extend_from_slice(status.as_str().as_bytes());
     out.push(b' ');

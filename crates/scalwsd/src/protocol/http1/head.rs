@@ -75,7 +75,8 @@ impl Fields {
             CONTENT_LENGTH => {
                 // A response may repeat its length as a list (RFC 9110 section 8.6).
                 for length in tokens(value).map(|token| decimal(if is_request { value } else { token })) {
-                    self.length = Some(length.filter(|_| self.length.is_none_or(|earlier| earlier == length)));
+                    let agrees = self.length.is_none_or(|earlier| earlier == length);
+                    self.length = Some(if agrees { length } else { None });
                 }
             }
             TRANSFER_ENCODING => {
@@ -168,9 +169,11 @@ pub fn parse_request(input: &mut Bytes, head_bytes: u32) -> Result<Option<Reques
         let is_text = allowed.first().is_none_or(|byte| byte.is_ascii_graphic() || *byte == b'\r');
         return if is_text { incomplete } else { Err(StatusCode::BAD_REQUEST) };
     };
-    let (line, rest) = (&allowed[..line_end], &allowed[line_end + 1..]);
+    let line = &allowed[..line_end];
+    let rest = &allowed[line_end + 1..];
     let (method, target, version) = request_line(line).ok_or(StatusCode::BAD_REQUEST)?;
-    let (mut on_stack, mut on_heap) = ([httparse::EMPTY_HEADER; FIELDS_ON_STACK], Vec::new());
+    let mut on_stack = [httparse::EMPTY_HEADER; FIELDS_ON_STACK];
+    let mut on_heap = Vec::new();
     let mut parsed = httparse::parse_headers(rest, &mut on_stack);
     if parsed == Err(httparse::Error::TooManyHeaders) {
         on_heap.resize(fields_max(head_bytes), httparse::EMPTY_HEADER);
@@ -198,7 +201,9 @@ pub fn parse_request(input: &mut Bytes, head_bytes: u32) -> Result<Option<Reques
     let expects_continue = fields.expects_continue && version == Version::HTTP_11 && framing.is_ok();
     let mut request = Request::new(());
     *request.uri_mut() = Uri::from_maybe_shared(target).map_err(|_| StatusCode::BAD_REQUEST)?;
-    (*request.method_mut(), *request.version_mut(), *request.headers_mut()) = (method, version, fields.headers);
+    *request.method_mut() = method;
+    *request.version_mut() = version;
+    *request.headers_mut() = fields.headers;
     request.extensions_mut().insert(Spelling::new(input.clone(), parsed, None));
     input.advance(length);
     Ok(Some(RequestHead { request, framing, keep_alive, expects_continue }))
@@ -220,7 +225,8 @@ fn request_line(line: &[u8]) -> Option<(Method, &[u8], Version)> {
 /// Percent-encodes the bytes of a target that nginx accepts and `Uri` does not. Returns `None` if it has none.
 fn escape(target: &[u8]) -> Option<Bytes> {
     target.iter().find(|byte| matches!(byte, b'<' | b'>' | b'`' | b'"' | 0x80..))?;
-    let (mut escaped, mut in_query) = (Vec::new(), false);
+    let mut escaped = Vec::new();
+    let mut in_query = false;
     for byte in target {
         in_query |= *byte == b'?';
         match (byte, in_query) {
@@ -254,7 +260,8 @@ pub fn parse_response(
     loop {
         skip_empty_lines(input);
         let allowed = &input[..input.len().min(head_bytes as usize)];
-        let (mut on_stack, mut on_heap) = ([MaybeUninit::uninit(); FIELDS_ON_STACK], Vec::new());
+        let mut on_stack = [MaybeUninit::uninit(); FIELDS_ON_STACK];
+        let mut on_heap = Vec::new();
         let mut parsed = httparse::Response::new(&mut []);
         let mut result = parser.parse_response_with_uninit_headers(&mut parsed, allowed, &mut on_stack);
         if result == Err(httparse::Error::TooManyHeaders) {
@@ -282,7 +289,9 @@ pub fn parse_response(
         let is_complete = !(status.is_informational() || (status == StatusCode::NO_CONTENT && announces_body));
         let keep_alive = fields.is_persistent(version) && is_delimited && is_complete;
         let mut response = Response::new(());
-        (*response.status_mut(), *response.version_mut(), *response.headers_mut()) = (status, version, fields.headers);
+        *response.status_mut() = status;
+        *response.version_mut() = version;
+        *response.headers_mut() = fields.headers;
         let reason = parsed.reason.map(|phrase| (status, phrase));
         response.extensions_mut().insert(Spelling::new(input.clone(), parsed.headers, reason));
         input.advance(length);

@@ -22,7 +22,8 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn start(mut out: Box<dyn Write + Send>) -> io::Result<Writer> {
-        let (pending, (requests, received)) = (Arc::default(), mpsc::channel());
+        let pending = Arc::default();
+        let (requests, received) = mpsc::channel();
         let lines = Arc::clone(&pending);
         std::thread::Builder::new().name("access-log".to_owned()).spawn(move || {
             if let Err(error) = write_batches(&received, &lines, &mut out) {

@@ -73,7 +73,8 @@ fn write_codes(out: &mut String, name: &str, series: &Counters) -> fmt::Result {
 }
 
 fn write_histogram(out: &mut String, name: &str, series: &Counters, histogram: Histogram) -> fmt::Result {
-    let (labels, sum_us) = (&series.labels, series.sum_us(histogram));
+    let labels = &series.labels;
+    let sum_us = series.sum_us(histogram);
     let buckets @ [.., (_, total)] = series.cumulative(histogram);
     if total == 0 && !series.is_overflow() {
         return Ok(());

@@ -148,7 +148,9 @@ mod tests {
         let (metrics, mut index) = (RouteMetrics::new(400), SeriesIndex::default());
         let mut flood = |namespace| {
             let all: Vec<_> = (0..500).map(|number| series_in(&mut index, namespace, &number.to_string())).collect();
-            all.iter().for_each(|series| metrics.record(series, &OK));
+            for series in all.iter() {
+                metrics.record(series, &OK);
+            }
             (all.iter().filter(|series| series.counters.get().is_some()).count(), all)
         };
         let [first, second, third] = ["a", "b", "c"].map(&mut flood);

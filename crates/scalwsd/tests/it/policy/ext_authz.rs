@@ -140,7 +140,7 @@ async fn the_service_and_the_backend_get_the_same_body_up_to_the_limit() {
 /// Encodes a length-delimited protobuf field of less than 128 bytes.
 fn field(number: u8, content: impl AsRef<[u8]>) -> Vec<u8> {
     let length = i8::try_from(content.as_ref().len()).unwrap() as u8;
-    [&[number << 3 | 2, length], content.as_ref()].concat()
+    [&[(number << 3) | 2, length], content.as_ref()].concat()
 }
 
 fn pair(name: &str, value: &str) -> Vec<u8> {

@@ -60,7 +60,9 @@ impl Engine {
         for (output, add) in [(&new, true), (&old, false)] {
             let Some(FleetOutput { shared, backend, .. }) = output else { continue };
             self.refcounts.update(name, shared, add);
-            backend.iter().for_each(|backend| self.refcounts.backend(backend, add));
+            for backend in backend.iter() {
+                self.refcounts.backend(backend, add);
+            }
         }
         for listener in old.iter().flat_map(|old| &old.listeners) {
             self.ledger.resource(name, &listener.id, None);

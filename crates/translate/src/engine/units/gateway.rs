@@ -71,8 +71,12 @@ impl Engine {
         let fleets: BTreeSet<_> = old.iter().chain(&new).filter_map(|parent| parent.fleet.as_ref()).collect();
         let before: Vec<_> =
             fleets.into_iter().map(|fleet| (fleet, self.stages.gateway.requested_ports(fleet))).collect();
-        old.iter().for_each(|old| self.stages.gateway.index_ports(old, false));
-        new.iter().for_each(|new| self.stages.gateway.index_ports(new, true));
+        for old in old.iter() {
+            self.stages.gateway.index_ports(old, false);
+        }
+        for new in new.iter() {
+            self.stages.gateway.index_ports(new, true);
+        }
         for (fleet, ports) in before {
             if ports != self.stages.gateway.requested_ports(fleet) {
                 self.invalidate(&Key::Ports(fleet.clone()));
@@ -102,7 +106,9 @@ impl Engine {
         let scopes = new.as_ref().map(|route| route.budget_scopes()).unwrap_or_default();
         match new {
             Some(new) if !scopes.is_empty() => {
-                scopes.iter().for_each(|scope| self.request_admission(scope, new.age(), Some(new.usage(scope))));
+                for scope in scopes.iter() {
+                    self.request_admission(scope, new.age(), Some(new.usage(scope)));
+                }
             }
             new => self.set_route(id, new),
         }
@@ -132,8 +138,12 @@ impl Engine {
 
     fn replace_claims(&mut self, old: &[PortEntry], new: &[PortEntry]) {
         if old != new {
-            old.iter().for_each(|entry| self.stages.gateway.claims.remove(entry));
-            new.iter().for_each(|entry| self.stages.gateway.claims.add(entry));
+            for entry in old.iter() {
+                self.stages.gateway.claims.remove(entry);
+            }
+            for entry in new.iter() {
+                self.stages.gateway.claims.add(entry);
+            }
             old.iter().chain(new).for_each(|entry| self.invalidate(&Key::Claims(entry.host.clone())));
         }
     }
@@ -152,11 +162,17 @@ impl Engine {
     pub(super) fn route_output(&mut self, unit: &Unit, id: &ObjectId) {
         let (mut new, fragments) = View::new(&self.cluster, &self.stages, unit).route_output(id).unzip();
         fragments.into_iter().flatten().for_each(|(fleet, resource)| self.ledger.put(&fleet, resource));
-        new.iter_mut().for_each(|new| self.ledger.share_names(&mut new.draft));
+        for new in new.iter_mut() {
+            self.ledger.share_names(&mut new.draft);
+        }
         let new = new.map(Arc::new);
         let Some(old) = replace(&mut self.stages.gateway.outputs, id, &new) else { return };
-        new.iter().for_each(|new| self.count_route(new, true));
-        old.iter().for_each(|old| self.count_route(old, false));
+        for new in new.iter() {
+            self.count_route(new, true);
+        }
+        for old in old.iter() {
+            self.count_route(old, false);
+        }
         for fragment @ (fleet, resource) in old.iter().flat_map(|old| old.fragments.keys()) {
             if new.as_ref().is_none_or(|new| !new.fragments.contains(fragment)) {
                 self.ledger.resource(fleet, resource, None);

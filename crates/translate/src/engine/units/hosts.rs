@@ -31,7 +31,8 @@ impl Engine {
             let made = of.as_ref().map(|(parsed, tls)| Registration::new(parsed, tls.as_deref()));
             made.unwrap_or_default()
         };
-        let (old, new) = (registration(&std::mem::replace(&mut ingress.registered, new.clone())), registration(&new));
+        let old = registration(&std::mem::replace(&mut ingress.registered, new.clone()));
+        let new = registration(&new);
         let mut hosts = BTreeSet::new();
         for (host, claim) in &old.hosts {
             if new.hosts.get(host) != Some(claim) {
@@ -120,7 +121,9 @@ impl Engine {
         if self.stages.gateway.hosts.get(key) == new.as_ref() {
             return;
         }
-        new.iter().for_each(|new| self.refcounts.update(&key.fleet, &new.shared, true));
+        for new in new.iter() {
+            self.refcounts.update(&key.fleet, &new.shared, true);
+        }
         if let Some(old) = self.stages.gateway.hosts.set(key, new) {
             self.refcounts.update(&key.fleet, &old.shared, false);
             old.resources.iter().for_each(|resource| self.ledger.resource(&key.fleet, &resource.id, None));

@@ -78,7 +78,9 @@ impl Engine {
         if let Some(fleet) = new.as_ref().and_then(|new| new.fleet.as_ref()) {
             fragments.into_iter().flatten().for_each(|resource| self.ledger.put(fleet, resource));
         }
-        new.iter_mut().for_each(|new| self.ledger.share_names(&mut new.draft));
+        for new in new.iter_mut() {
+            self.ledger.share_names(&mut new.draft);
+        }
         let ingress = self.stages.ingresses.or_default(key);
         if ingress.output.as_deref() == new.as_ref() {
             self.prune(key);

@@ -68,7 +68,9 @@ impl Engine {
                 Object::ConfigMap(_) => self.invalidate(&Key::ConfigMap(key)),
                 Object::Namespace(_) => self.invalidate(&Key::Namespace(key.name.clone())),
                 Object::Gateway(grant) => {
-                    grant_pairs(grant).into_iter().for_each(|pair| self.invalidate(&Key::Grants(pair)))
+                    for pair in grant_pairs(grant).into_iter() {
+                        self.invalidate(&Key::Grants(pair));
+                    }
                 }
             }
         }

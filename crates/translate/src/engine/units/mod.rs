@@ -16,7 +16,9 @@ impl Engine {
     /// Queues every unit that depends only on an object.
     pub(super) fn enqueue_all(&mut self) {
         let ids: Vec<_> = self.cluster.gateway_objects().map(|object| object.id()).collect();
-        ids.iter().for_each(|id| self.gateway_object_changed(id));
+        for id in ids.iter() {
+            self.gateway_object_changed(id);
+        }
         self.queue.extend(self.cluster.fleet_names().into_iter().map(Unit::Fleet));
         self.queue.extend(self.cluster.ingress_keys().cloned().map(Unit::Parse));
         self.queue.extend(self.cluster.acme_secrets().cloned().map(Unit::Challenge));

@@ -28,7 +28,7 @@ impl Engine {
     pub(super) fn files(&mut self, unit: &Unit, key: &NamespacedName) {
         let product = Key::Files(key.clone());
         let secret = View::new(&self.cluster, &self.stages, unit).secret(key);
-        let new = secret.filter(|_| self.readers.contains_key(&product)).map(Files::read);
+        let new = if self.readers.contains_key(&product) { secret.map(Files::read) } else { None };
         if self.stages.files.get(key) != new.as_ref() {
             match new {
                 Some(new) => self.stages.files.insert(key.clone(), new),

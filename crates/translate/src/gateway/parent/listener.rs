@@ -51,7 +51,7 @@ pub(crate) struct Listener {
 /// Parses a hostname of the Gateway API, whose wildcard matches one or more labels.
 pub(crate) fn hostname(text: &str) -> Result<Domain, String> {
     let (wildcard, rest) = text.strip_prefix("*.").map_or(("", text), |rest| ("**.", rest));
-    let parsed = format!("{wildcard}{rest}").parse().ok().filter(|_| !rest.contains('*'));
+    let parsed = if !rest.contains('*') { format!("{wildcard}{rest}").parse().ok() } else { None };
     parsed.ok_or_else(|| format!("{text:?} is not a DNS name, optionally starting with \"*.\""))
 }
 
@@ -93,7 +93,10 @@ fn parse(
     let mode = protocol(spec).map(|protocol| mode(protocol, spec));
     let port = port(field, spec, ports);
     let written = spec.hostname.as_deref().filter(|text| !text.is_empty());
-    let domain = written.filter(|_| mode.is_none_or(ListenerMode::has_hostname)).map_or(Ok(Domain::any()), hostname);
+    let domain = match written {
+        Some(text) if mode.is_none_or(ListenerMode::has_hostname) => hostname(text),
+        _ => Ok(Domain::any()),
+    };
     let domain = domain.map_err(|why| Problem::unsupported(format!("{field}.hostname"), why));
     let allowed = spec.allowed_routes.clone().unwrap_or_default();
     let namespaces_field = format!("{field}.allowedRoutes.namespaces");
@@ -101,11 +104,12 @@ fn parse(
         Namespaces::read(allowed.namespaces.as_ref(), Namespaces::Same, &namespaces_field);
     let (kinds, invalid_kind) = kinds(field, &allowed.kinds, mode.map_or(&[], ListenerMode::route_kinds));
     let is_https = mode == Some(ListenerMode::Https);
-    let validation = frontend.filter(|_| is_https).and_then(|(namespace, tls)| validation(namespace, tls, spec.port));
+    let validation =
+        if is_https { frontend.and_then(|(namespace, tls)| validation(namespace, tls, spec.port)) } else { None };
     let problems = [port.as_ref().err(), domain.as_ref().err(), invalid_namespaces.as_ref()];
     let problem = problems.into_iter().flatten().next().cloned();
     let port = port.ok().flatten();
-    let tls = spec.tls.iter().filter(|_| mode.is_some_and(ListenerMode::terminates_tls));
+    let tls = if mode.is_some_and(ListenerMode::terminates_tls) { spec.tls.as_ref() } else { None };
     Listener {
         name: spec.name.clone(),
         port: spec.port,
@@ -118,10 +122,9 @@ fn parse(
         invalid_kind,
         problem: problem.or_else(|| unsupported_setting(field, spec, mode?, validation.as_ref())),
         acme: tls
-            .clone()
-            .any(|tls| tls.options.get(ACME_OPTION).is_some_and(|value| value == "true"))
+            .is_some_and(|tls| tls.options.get(ACME_OPTION).is_some_and(|value| value == "true"))
             .then(ListenerAcme::default),
-        certificates: tls.flat_map(|tls| tls.certificate_refs.clone()).collect(),
+        certificates: tls.iter().flat_map(|tls| tls.certificate_refs.clone()).collect(),
         validation,
     }
 }

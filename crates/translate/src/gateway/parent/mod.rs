@@ -105,7 +105,9 @@ pub(crate) fn parse(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject
     };
     let unknown = object.unknown_outside("spec.listeners");
     let unknown = unknown.map(|field| Problem { reason: "Invalid", ..Problem::unknown_field(field) });
-    parent.refusal = unknown.filter(|_| parent.fleet.is_some()).or(parent.refusal);
+    if parent.fleet.is_some() && unknown.is_some() {
+        parent.refusal = unknown;
+    }
     let fleet = parent.fleet.as_ref().and_then(|fleet| view.gateway_fleet(fleet));
     let frontend = parent.frontend.as_ref().map(|tls| (&*parent.gateway.namespace, tls));
     parent.listeners = listener::parse_all(object, listeners, fleet.map(|fleet| &fleet.ports), frontend);
@@ -119,13 +121,15 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
         let message = format!("GatewayClass {} is not accepted: {field}: {message}", spec.gateway_class_name);
         Problem::new(reason, "spec.gatewayClassName", message)
     };
-    let (placement, unknown) = (view.placement(id.key()), class::unknown_field(view, &spec.gateway_class_name));
+    let placement = view.placement(id.key());
+    let unknown = class::unknown_field(view, &spec.gateway_class_name);
     let fleet = match class::resolve(view, &spec.gateway_class_name)? {
         Ok(Target::Fleet(fleet)) => Ok(fleet),
         Ok(Target::Template(_)) => placement?.fleet.clone(),
         Err(problem) => Err(of_class(problem)),
     };
-    let (mut findings, mut infrastructure) = (Vec::new(), None);
+    let mut findings = Vec::new();
+    let mut infrastructure = None;
     let addresses =
         fleet.clone().and_then(|fleet| match placement.and_then(|placement| placement.template_of(&fleet)) {
             Some(template) => {
@@ -161,7 +165,7 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
             || (view.controller_settings().opens_ports && !spec.addresses.is_empty()),
         addresses: addresses.unwrap_or_default(),
         // Objects that were created again would outlast a foreground deletion.
-        infrastructure: infrastructure.filter(|_| !object.metadata.is_terminating),
+        infrastructure: if object.metadata.is_terminating { None } else { infrastructure },
         findings,
     })
 }
@@ -176,7 +180,8 @@ fn shared_addresses(
     findings: &mut Vec<Finding>,
 ) -> Result<Vec<String>, Problem> {
     let mut ignore = |field: &str, why: &str| findings.push(Finding::note(reasons::FIELD_IGNORED, field, why));
-    let (asked, is_local) = (spec.infrastructure.clone().unwrap_or_default(), view.controller_settings().opens_ports);
+    let asked = spec.infrastructure.clone().unwrap_or_default();
+    let is_local = view.controller_settings().opens_ports;
     let template = asked.parameters_ref.as_ref().and_then(|reference| infrastructure::parameters_name("", reference));
     if asked.parameters_ref.is_some() && !(is_local && template.is_some()) {
         let message = format!("a Gateway on a shared fleet has no parameters; remove the field, or {OWN_FLEET}");
@@ -233,13 +238,13 @@ fn listener_set(
         gateway: name.clone(),
         created: object.metadata.creation_timestamp,
         generation: object.metadata.generation,
-        fleet: gateway.fleet.clone().filter(|_| is_allowed),
+        fleet: if is_allowed { gateway.fleet.clone() } else { None },
         refusal,
         listeners: Vec::new(),
         listener_sets: Namespaces::None,
         closes_listener_sets: false,
-        frontend: gateway.frontend.clone().filter(|_| is_allowed),
-        client_certificate: gateway.client_certificate.clone().filter(|_| is_allowed),
+        frontend: if is_allowed { gateway.frontend.clone() } else { None },
+        client_certificate: if is_allowed { gateway.client_certificate.clone() } else { None },
         addresses: Vec::new(),
         asks_for_infrastructure: false,
         infrastructure: None,

@@ -68,7 +68,7 @@ impl Parent {
     }
 
     fn own_client_certificate(&self) -> Option<&ObjectReference> {
-        self.client_certificate.as_ref().filter(|_| self.id().kind() == ObjectKind::Gateway)
+        if self.id().kind() == ObjectKind::Gateway { self.client_certificate.as_ref() } else { None }
     }
 }
 
@@ -89,7 +89,8 @@ fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Li
     let (mut certificates, mut unresolved) =
         if terminates_tls { read_certificates(view, parent.id(), listener, &field) } else { Default::default() };
     let acme = acme::resolve(view, parent, index, &mut certificates);
-    let (uses_acme, request) = (acme.is_some(), acme.clone().and_then(Result::ok));
+    let uses_acme = acme.is_some();
+    let request = acme.clone().and_then(Result::ok);
     if terminates_tls && certificates.is_empty() && listener.certificates.is_empty() {
         let message = match request {
             Some(_) => "the ACME certificate has not been issued yet",
@@ -100,9 +101,11 @@ fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Li
     let findings = [mismatch(view, listener, &certificates, &field), unvalidated(parent, listener, &field)];
     let findings = findings.into_iter().flatten().chain(acme.and_then(Result::err)).collect();
 
-    let (mut client_auth, mut no_ca) = (None, None);
+    let mut client_auth = None;
+    let mut no_ca = None;
     if let Some((validation, field)) = &listener.validation {
-        let (field, references) = (format!("{field}.caCertificateRefs"), &validation.ca_certificate_refs);
+        let field = format!("{field}.caCertificateRefs");
+        let references = &validation.ca_certificate_refs;
         let (bundle, problems) =
             ca_bundle::read(view, &parent.gateway_id(), references, &field, "InvalidCACertificateKind");
         no_ca = bundle.is_none().then(|| {
@@ -115,10 +118,11 @@ fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Li
     unresolved.extend(listener.invalid_kind.clone());
 
     let site = parent.fleet.as_ref().zip(listener.container_port);
-    let oldest = site.filter(|_| listener.request.is_some()).and_then(|(fleet, port)| view.port_request(fleet, port));
+    let oldest =
+        if listener.request.is_some() { site.and_then(|(fleet, port)| view.port_request(fleet, port)) } else { None };
     let requests = listener.request.zip(oldest);
     let conflict = requests.filter(|(own, oldest)| !own.port.protocol.is_compatible(oldest.port.protocol));
-    let site = site.filter(|_| conflict.is_none()).zip(listener.domain.clone()).zip(listener.mode);
+    let site = if conflict.is_none() { site.zip(listener.domain.clone()).zip(listener.mode) } else { None };
     let conflict = conflict.map(|(_, oldest)| protocol_conflict(&field, listener.port, oldest.port.protocol));
     // Within one object nobody wins, unless an older object has decided the protocol (GEP-1713).
     let ambiguous = requests.filter(|(own, oldest)| own.is_ambiguous && oldest.is_ambiguous).map(|_| {
@@ -159,8 +163,10 @@ fn read_certificates(
     listener: &Listener,
     field: &str,
 ) -> (Vec<CertificateName>, Vec<Problem>) {
-    let (field, reason) = (format!("{field}.tls.certificateRefs"), "InvalidCertificateRef");
-    let (mut certificates, mut problems) = (Vec::new(), Vec::new());
+    let field = format!("{field}.tls.certificateRefs");
+    let reason = "InvalidCertificateRef";
+    let mut certificates = Vec::new();
+    let mut problems = Vec::new();
     for (at, reference) in listener.certificates.iter().enumerate() {
         match read_certificate(view, from, reference, &format!("{field}[{at}]"), reason) {
             Ok(name) if certificates.contains(&name) => {}
@@ -193,7 +199,10 @@ fn read_certificate(
 
 /// Reports client certificate validation on the port of a TLS listener. The API defines it for HTTPS only.
 fn unvalidated(parent: &Parent, listener: &Listener, field: &str) -> Option<Finding> {
-    let tls = parent.frontend.as_ref().filter(|_| listener.mode == Some(ListenerMode::TlsTerminate))?;
+    if listener.mode != Some(ListenerMode::TlsTerminate) {
+        return None;
+    }
+    let tls = parent.frontend.as_ref()?;
     let (_, settings) = listener::validation(&parent.gateway.namespace, tls, listener.port)?;
     let message = format!(
         "the Gateway's {settings} applies only to HTTPS, so this listener asks for no client certificate; use \

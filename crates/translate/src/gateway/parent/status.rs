@@ -41,16 +41,21 @@ pub(crate) fn draft(
     mut findings: Vec<Finding>,
 ) -> Arc<Draft> {
     findings.extend(parent.findings.iter().cloned());
-    let (mut listeners, mut invalid, mut requests) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut listeners = Vec::new();
+    let mut invalid = Vec::new();
+    let mut requests = BTreeSet::new();
     for (index, (listener, own)) in parent.listeners.iter().zip(&resolved.listeners).enumerate() {
         let problem = own.problem.clone().or_else(|| conflict(view, listener, own.entry.as_ref()?));
         // Without a refusal of its own or of the parent, an invalid listener lacks a certificate.
         let lacks_certificate = !own.is_valid && parent.refusal.is_none();
-        let cause = problem.as_ref().or(own.unresolved.first().filter(|_| lacks_certificate));
+        let cause = if lacks_certificate { problem.as_ref().or(own.unresolved.first()) } else { problem.as_ref() };
         findings.extend(listener_findings(listener, own, cause));
         invalid.extend(cause.cloned());
         let wanted = own.request.as_ref().zip(own.entry.as_ref());
-        if let Some((request, entry)) = wanted.filter(|_| problem.is_none() && parent.refusal.is_none()) {
+        if problem.is_none()
+            && parent.refusal.is_none()
+            && let Some((request, entry)) = wanted
+        {
             match may_order(view, entry) {
                 Ok(()) => drop(requests.insert(request.clone())),
                 Err(why) => findings.push(Finding::warning(reasons::HOST_CONFLICT, acme::field(index), why)),
@@ -58,7 +63,7 @@ pub(crate) fn draft(
         }
         let mut conditions = listener_conditions(problem.as_ref(), own, cause.or(parent.refusal.as_ref()));
         conditions.extend(overlap(parent, listener));
-        let serving = own.entry.as_ref().filter(|_| cause.is_none() && parent.refusal.is_none());
+        let serving = if cause.is_none() && parent.refusal.is_none() { own.entry.as_ref() } else { None };
         listeners.push(ListenerDraft {
             name: listener.name.clone(),
             supported_kinds: listener.kinds.iter().map(|kind| kind.as_str()).collect(),
@@ -88,7 +93,8 @@ pub(crate) fn draft(
             conditions.push(Condition::new("scalws.io/Merged", true, "SharedListener", message));
         }
         let has_listener = !is_refused || attached_listener_sets > 0;
-        let infrastructure = parent.infrastructure.as_ref().filter(|_| parent.refusal.is_none() && has_listener);
+        let infrastructure =
+            if parent.refusal.is_none() && has_listener { parent.infrastructure.as_ref() } else { None };
         let infrastructure = infrastructure.map(|infrastructure| with_ports(view, infrastructure));
         GatewayStatus::Gateway {
             listeners,
@@ -192,7 +198,7 @@ fn listener_conditions(problem: Option<&Problem>, own: &ResolvedListener, cause:
 
 /// Reports HTTPS and TLS listeners whose hostnames overlap, so that clients may get 421 (GEP-3567).
 fn overlap(parent: &Parent, listener: &Listener) -> Option<Condition> {
-    let tls = |one: &Listener| one.domain.clone().filter(|_| one.mode.is_some_and(ListenerMode::uses_tls));
+    let tls = |one: &Listener| if one.mode.is_some_and(ListenerMode::uses_tls) { one.domain.clone() } else { None };
     let own = tls(listener)?;
     let overlaps = |other: &&Listener| {
         let other = tls(other).filter(|domain| other.port == listener.port && *domain != own);
@@ -218,9 +224,9 @@ fn resources(entry: &PortEntry) -> Vec<ResourceId> {
 fn parent_conditions(parent: &Parent, invalid: &[Problem]) -> Vec<Condition> {
     let is_gateway = parent.id().kind() == ObjectKind::Gateway;
     let empty = Problem::new("", "spec.listeners", "at least one listener is required");
-    let not_valid = invalid.first().or(Some(&empty).filter(|_| parent.listeners.is_empty()));
+    let not_valid = invalid.first().or(parent.listeners.is_empty().then_some(&empty));
     let not_valid = not_valid.map(|first| Problem { reason: "ListenersNotValid", ..first.clone() });
-    let all_invalid = not_valid.as_ref().filter(|_| invalid.len() == parent.listeners.len());
+    let all_invalid = if invalid.len() == parent.listeners.len() { not_valid.as_ref() } else { None };
     let rejection = parent.refusal.as_ref().filter(|refusal| refusal.reason != ADDRESS_NOT_USABLE).or(all_invalid);
     let accepted = match (rejection, &not_valid) {
         (None, Some(some)) => Condition { status: true, ..some.condition("Accepted") },

@@ -102,7 +102,8 @@ impl<'a> Backends<'a> {
         self.findings.extend(info.endpoint_findings(&name, (transport, port.port), || field.to_owned()));
 
         // The proxy cannot add TLS to datagrams, and a second layer would break a connection that is passed through.
-        let policies = view.tls_policies(&name).filter(|_| !matches!(traffic, Traffic::Passthrough | Traffic::Udp));
+        let policies =
+            if !matches!(traffic, Traffic::Passthrough | Traffic::Udp) { view.tls_policies(&name) } else { None };
         self.policies.extend(policies.iter().flat_map(|all| all.values()).map(|policy| policy.key.clone()));
         let policy = policies.and_then(|policies| backend_tls::select(policies, &name, &port.name));
         let protocol = match traffic {

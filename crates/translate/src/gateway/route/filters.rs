@@ -149,7 +149,8 @@ impl Filters {
         }
         if let Some(spec) = &spec.request_mirror {
             let fraction = fraction(spec).map_err(invalid)?;
-            let (field, is_grpc) = (format!("{field}.requestMirror.backendRef"), route.kind == ObjectKind::GrpcRoute);
+            let field = format!("{field}.requestMirror.backendRef");
+            let is_grpc = route.kind == ObjectKind::GrpcRoute;
             let pool = backends.pool(
                 shared,
                 &spec.backend_ref,
@@ -172,8 +173,10 @@ impl Filters {
         if let Some(spec) = &spec.external_auth {
             // An earlier header modifier moves into the policy, so that the service authorizes its result.
             let earlier = std::mem::take(&mut self.changes.request_headers);
-            let (mut auth, mut own) = (external_auth(spec, earlier).map_err(invalid)?, SharedResources::default());
-            let (field, is_grpc) = (format!("{field}.externalAuth.backendRef"), spec.protocol == "GRPC");
+            let mut auth = external_auth(spec, earlier).map_err(invalid)?;
+            let mut own = SharedResources::default();
+            let field = format!("{field}.externalAuth.backendRef");
+            let is_grpc = spec.protocol == "GRPC";
             auth.pool = backends.pool(
                 &mut own,
                 &spec.backend_ref,
@@ -200,7 +203,8 @@ fn header_changes(modifier: &HeaderModifier) -> Result<HeaderChanges, String> {
     let list = |headers: &[Header]| {
         let mut list: Vec<(String, String)> = Vec::new();
         for Header { name, value } in headers {
-            let (name, value) = (changeable(name)?, value.trim_matches([' ', '\t']));
+            let name = changeable(name)?;
+            let value = value.trim_matches([' ', '\t']);
             text::header_value(value).map_err(|why| format!("header {name}: {why}"))?;
             if list.iter().all(|(other, _)| *other != name) {
                 list.push((name, value.to_owned()));

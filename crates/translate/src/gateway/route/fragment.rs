@@ -83,7 +83,8 @@ pub(super) fn build(id: ResourceId, route: &ObjectId, mut claims: Claims, conten
         Extent::CommonPrefix => common_prefix(matches).into_iter().collect(),
     };
     claims.matches.iter_mut().for_each(|one| one.key.rank.insert(0, content.precedence));
-    let (origin, claims) = (vec![route.reference()], Some(claims));
+    let origin = vec![route.reference()];
+    let claims = Some(claims);
     match content.closed {
         Some(why) => Envelope::without_body(
             id,

@@ -122,7 +122,8 @@ impl Builder<'_> {
                 self.refuse("method", &format!("{:?} is not a method in upper case", shorten(method)));
             }
         }
-        let (headers, query) = (self.headers(&spec.headers), self.query(&spec.query_params));
+        let headers = self.headers(&spec.headers);
+        let query = self.query(&spec.query_params);
         // The rank of `/` without conditions is empty, like that of a rule without matches.
         let mut rank = vec![kind - PREFIX, length.saturating_sub(1), u32::from(spec.method.is_some()), headers, query];
         rank.truncate(rank.iter().rposition(|number| *number != 0).map_or(0, |last| last + 1));
@@ -185,10 +186,7 @@ impl Builder<'_> {
     /// Matches the whole path against `expression`. Its `parts` must be valid alone, or they could escape their groups.
     fn regex_path(&mut self, part: &str, parts: &[&str], expression: &str) {
         // Without a group, the router can skip the search by means of the literal prefix.
-        let whole = match expression.contains('|') {
-            true => format!("(?:{expression})$"),
-            false => format!("{expression}$"),
-        };
+        let whole = if expression.contains('|') { format!("(?:{expression})$") } else { format!("{expression}$") };
         let checked = parts.iter().copied().chain([&*whole]).try_for_each(|one| self.check_regex(Anchoring::Path, one));
         self.built.path = match checked {
             Ok(()) => PathMatch::Regex(whole),
@@ -226,7 +224,8 @@ impl Builder<'_> {
         if specs.len() > CONDITIONS_MAX {
             self.refuse(list, &format!("more than {CONDITIONS_MAX} conditions"));
         }
-        let (mut conditions, mut names) = (Vec::new(), Vec::new());
+        let mut conditions = Vec::new();
+        let mut names = Vec::new();
         for (at, spec) in specs.iter().enumerate().take(CONDITIONS_MAX) {
             let name = normalize(&spec.name);
             if names.contains(&name) {

@@ -164,8 +164,10 @@ pub(crate) fn attach(view: &dyn ParentView, id: &ObjectId, object: &Arc<Object>)
     let namespace = route.metadata.namespace();
     let references = route.parents()?;
     let attachments = references.iter().enumerate().filter_map(|(index, reference)| {
-        let parent =
-            view.parent(&parent_id(namespace, reference)?).filter(|_| !references[..index].contains(reference))?;
+        if references[..index].contains(reference) {
+            return None;
+        }
+        let parent = view.parent(&parent_id(namespace, reference)?)?;
         Some(Attachment {
             index,
             fleet: parent.fleet.clone(),
@@ -189,7 +191,8 @@ fn sites(
     reference: &ParentReference,
     parent: &Parent,
 ) -> Result<Box<[Site]>, Problem> {
-    let (kind, namespace) = (route.kind(), route.metadata.namespace());
+    let kind = route.kind();
+    let namespace = route.metadata.namespace();
     let name = format_args!("{} {}", parent.id().kind(), parent.id().key());
     let mut listeners: Vec<(usize, &Listener)> = parent.listeners.iter().enumerate().collect();
     listeners.retain(|(_, listener)| {
@@ -198,9 +201,10 @@ fn sites(
     });
     if listeners.is_empty() {
         let all: Vec<_> = parent.listeners.iter().map(|one| format!("{} on port {}", one.name, one.port)).collect();
-        let message = match all.is_empty() {
-            true => format!("{name} has no listeners; see its status"),
-            false => format!("{name} has no listener with this sectionName and port (available: {})", all.join(", ")),
+        let message = if all.is_empty() {
+            format!("{name} has no listeners; see its status")
+        } else {
+            format!("{name} has no listener with this sectionName and port (available: {})", all.join(", "))
         };
         return Err(Problem::new("NoMatchingParent", field, message));
     }
@@ -236,7 +240,8 @@ fn sites(
     let sites = listeners.iter().filter_map(|(index, listener)| {
         let host = listener.domain.clone()?;
         let hostnames = Some(intersect(&host, &hostnames)).filter(|hostnames| !hostnames.is_empty())?;
-        let (name, port) = (listener.name.as_str().into(), listener.container_port);
+        let name = listener.name.as_str().into();
+        let port = listener.container_port;
         Some(Site { listener: parent.listener_id(*index), name, port, mode: listener.mode?, host, hostnames })
     });
     Some(sites.collect::<Box<[_]>>()).filter(|sites| !sites.is_empty()).ok_or_else(|| {

@@ -86,7 +86,8 @@ struct Builder<'a> {
 
 /// `findings` are added to those of the route.
 pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>) -> Option<(RouteOutput, Fragments)> {
-    let (spec, policies) = (route.spec()?, ListenerPolicies::new(view, route));
+    let spec = route.spec()?;
+    let policies = ListenerPolicies::new(view, route);
     let mut builder = Builder {
         view,
         route,
@@ -108,7 +109,9 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
     });
     let placed: Vec<_> = placed.collect();
     let (extent, too_large) = builder.limit_size();
-    let (mut parents, mut attached, mut ancestors) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    let mut parents = Vec::new();
+    let mut attached = BTreeSet::new();
+    let mut ancestors = BTreeSet::new();
     for (attachment, variants, outcome) in placed {
         let outcome = outcome.and_then(|placed| too_large.clone().map_or(Ok(placed), Err));
         let variants = || variants.iter().map(|at| &builder.variants[*at]);
@@ -117,7 +120,7 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
             let policies = variants().flat_map(|variant| &variant.backends.policies);
             ancestors.extend(policies.map(|policy| (policy.clone(), attachment.gateway.clone())));
         }
-        let dropped = variants().find_map(|variant| variant.rules.dropped.first()).filter(|_| outcome.is_ok());
+        let dropped = if outcome.is_ok() { variants().find_map(|variant| variant.rules.dropped.first()) } else { None };
         let dropped = dropped.map(|Problem { reason, field, message }| {
             Condition::new("PartiallyInvalid", true, reason, format!("Dropped Rule: {field}: {message}"))
         });
@@ -142,14 +145,17 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
             let host = HostKey { fleet: fleet.clone(), domain: host.clone() }.resource_id(port);
             resources.extend([listener, host, ids[&slot].clone()]);
         }
-        let (reference, fleet) = (spec.0.parents()?[attachment.index].clone(), attachment.fleet.clone());
+        let reference = spec.0.parents()?[attachment.index].clone();
+        let fleet = attachment.fleet.clone();
         drafts.push(ParentDraft { reference, conditions, fleet, resources: resources.into_iter().collect() });
     }
     let Builder { variants, placements, mut findings, .. } = builder;
     let served: BTreeSet<_> = placements.values().filter(|one| one.closed.is_none()).map(|one| one.variant).collect();
     let shared =
         served.iter().filter_map(|at| Some((variants[*at].key.0?.clone(), variants[*at].rules.shared.clone())));
-    variants.iter().for_each(|variant| findings.extend(variant.findings()));
+    for variant in variants.iter() {
+        findings.extend(variant.findings());
+    }
     let parts = DraftParts {
         generation: spec.0.metadata.generation,
         findings,
@@ -204,7 +210,8 @@ impl<'a> Builder<'a> {
 
     /// Without an API server no other controller reports on a parent, so a typo would go unnoticed.
     fn report_unknown_parents(&mut self) {
-        let (route, references) = (self.route, self.spec.0.parents().unwrap_or_default());
+        let route = self.route;
+        let references = self.spec.0.parents().unwrap_or_default();
         let is_known =
             |reference: &ParentReference| route.attachments.iter().any(|known| references[known.index] == *reference);
         for (at, reference) in references.iter().enumerate().filter(|(_, reference)| !is_known(reference)) {
@@ -216,9 +223,10 @@ impl<'a> Builder<'a> {
             let message =
                 format!("{kind} {name} does not exist, or its GatewayClass does not belong to this controller");
             let finding = Problem::new("", format!("spec.parentRefs[{at}]"), message).finding(reasons::REJECTED);
-            self.findings.push(match route.attachments.is_empty() {
-                true => finding,
-                false => Finding::note(reasons::NOT_ATTACHED, finding.field, finding.message),
+            self.findings.push(if route.attachments.is_empty() {
+                finding
+            } else {
+                Finding::note(reasons::NOT_ATTACHED, finding.field, finding.message)
             });
         }
         if references.is_empty() {
@@ -234,7 +242,8 @@ impl<'a> Builder<'a> {
 
     /// Returns the position of the variant for a parent and its listener, which is built on first use.
     fn variant(&mut self, attachment: &'a Attachment, site: Option<&'a Site>) -> usize {
-        let (view, route) = (self.view, self.spec.0);
+        let view = self.view;
+        let route = self.spec.0;
         let certificate = attachment.has_client_certificate.then(|| view.client_certificate(&attachment.gateway));
         let is_passthrough = site.is_some_and(|site| site.mode == ListenerMode::TlsPassthrough);
         let inherited = self.policies.of(attachment.fleet.as_ref(), site);
@@ -270,9 +279,12 @@ impl<'a> Builder<'a> {
     fn place(&mut self, attachment: &'a Attachment) -> Result<Placed<'a>, Problem> {
         let field = format!("spec.parentRefs[{}]", attachment.index);
         let rejection = self.rejection(attachment, &field);
-        let (mut placed, mut conflicts, first) = (Placed::default(), Vec::new(), self.findings.len());
+        let mut placed = Placed::default();
+        let mut conflicts = Vec::new();
+        let first = self.findings.len();
         for site in attachment.sites.as_ref().map_err(|problem| Problem::clone(problem))? {
-            let (before, variant) = (conflicts.len(), self.variant(attachment, Some(site)));
+            let before = conflicts.len();
+            let variant = self.variant(attachment, Some(site));
             for (domain, precedence) in &site.hostnames {
                 match self.decide(attachment.fleet.as_ref(), site, domain, &field) {
                     Ok(Some((slot, closed, is_exclusive))) => {
@@ -342,9 +354,10 @@ impl<'a> Builder<'a> {
             self.findings.push(Finding::warning(reasons::LISTENER_INVALID, field, not_served()));
             return Ok(None);
         };
-        let (subject, other) = match site.mode.has_hostname() {
-            true => (format!("{} on {listener}", key.describe()), "another hostname"),
-            false => (format!("the port of {listener}"), "another port"),
+        let (subject, other) = if site.mode.has_hostname() {
+            (format!("{} on {listener}", key.describe()), "another hostname")
+        } else {
+            (format!("the port of {listener}"), "another port")
         };
         let taken = |why: String| Problem::new("HostnameConflict", field, format!("{subject} is taken: {why}"));
         let own = &self.route.id;
@@ -408,32 +421,33 @@ impl<'a> Builder<'a> {
         self.groups().keys().for_each(|(.., placement)| counts[placement.variant].1 += 1);
         counts.retain(|(_, count)| *count > 0);
         let extent = fragment::extent(&counts);
-        let message = match self.spec.is_stream() {
-            true => {
-                "the route is too large once it is copied to each hostname and listener, so it refuses all traffic; split it"
-            }
-            false => {
-                "the rules are too large once they are copied to each hostname and listener, so their paths return \
-                      503; split the route, or use fewer hostnames, filters or regular expressions"
-            }
+        let message = if self.spec.is_stream() {
+            "the route is too large once it is copied to each hostname and listener, so it refuses all traffic; split it"
+        } else {
+            "the rules are too large once they are copied to each hostname and listener, so their paths return \
+                  503; split the route, or use fewer hostnames, filters or regular expressions"
         };
         let problem = (extent != Extent::Whole).then(|| Problem::new(reasons::TOO_LARGE, "spec.rules", message));
-        for placement in self.placements.values_mut().filter(|_| problem.is_some()) {
-            placement.closed = Some("the route is too large".to_owned());
+        if problem.is_some() {
+            for placement in self.placements.values_mut() {
+                placement.closed = Some("the route is too large".to_owned());
+            }
         }
         (extent, problem)
     }
 
     /// Builds the fragments. Also returns the fragment of each slot.
     fn fragments(&self, extent: Extent) -> (Fragments, BTreeMap<Slot<'a>, ResourceId>) {
-        let (mut fragments, mut ids) = (Vec::new(), BTreeMap::new());
+        let mut fragments = Vec::new();
+        let mut ids = BTreeMap::new();
         for ((fleet, host, domain, placement), ports) in self.groups() {
             let hostname = (domain != host).then(|| domain.clone());
             let variant = format!("{}:{}", hostname.as_ref().map_or("", Domain::as_str), ports[0].port);
             let name = FragmentName { source: self.route.id.reference(), domain: host.clone(), variant };
             let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
             ids.extend(ports.iter().map(|port| ((fleet, host, domain, *port), id.clone())));
-            let (listeners, exclusive) = (ports, placement.is_exclusive);
+            let listeners = ports;
+            let exclusive = placement.is_exclusive;
             let grpc = self.route.id.kind() == ObjectKind::GrpcRoute;
             let claims = Claims {
                 listeners,
@@ -444,7 +458,8 @@ impl<'a> Builder<'a> {
                 grpc,
                 matches: Vec::new(),
             };
-            let (rules, closed) = (&self.variants[placement.variant].rules, placement.closed.as_deref());
+            let rules = &self.variants[placement.variant].rules;
+            let closed = placement.closed.as_deref();
             let content = Content { rules, extent, precedence: placement.precedence, closed };
             fragments.push((fleet.clone(), fragment::build(id, &self.route.id, claims, &content)));
         }

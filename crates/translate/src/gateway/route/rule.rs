@@ -93,11 +93,14 @@ impl Builder<'_, '_> {
         let forward = self.forward(spec);
         let Filters { changes, redirect, mirrors, cors, auth, references, has_auth, is_closed } = filters?;
         let bound = context.bind(self.field, spec.name, &references);
-        let (bound, mut forward) = (bound.map_err(|problem| self.backends.unresolvable(problem))?, forward?);
+        let bound = bound.map_err(|problem| self.backends.unresolvable(problem))?;
+        let mut forward = forward?;
         ForwardSettings::apply(&Vec::from_iter(bound.iter().map(|policy| &policy.compiled.forwarding)), &mut forward);
         let rewrites_path =
             changes.path.is_some() || forward.options.share_changes.iter().any(|one| one.path.is_some());
-        (forward.path, forward.host, forward.request_headers) = (changes.path, changes.host, changes.request_headers);
+        forward.path = changes.path;
+        forward.host = changes.host;
+        forward.request_headers = changes.request_headers;
         forward.options.mirrors = mirrors;
         let has_weight = spec.backends.iter().any(|backend| backend.weight != Some(0));
         let has_pool = forward.shares.iter().any(|share| matches!(share, Share::Pool { .. }));
@@ -158,7 +161,8 @@ impl Builder<'_, '_> {
         let consequence = format!("its share of the requests gets {}", self.failure);
         for (at, backend) in spec.backends.iter().enumerate() {
             let field = format!("{}.backendRefs[{at}]", self.field);
-            let (weight, traffic) = (backend.weight.unwrap_or(1), Traffic::of_requests(self.route.is_grpc()));
+            let weight = backend.weight.unwrap_or(1);
+            let traffic = Traffic::of_requests(self.route.is_grpc());
             forward.shares.push(
                 match self.backends.pool(&mut self.shared, &backend.reference(), &field, traffic, &consequence) {
                     Some(name) => Share::Pool { name, weight },
@@ -262,7 +266,8 @@ fn milliseconds(mut text: &str) -> Option<u64> {
         let (digits, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).filter(|at| *at <= 5)?);
         let units = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
         let (rest, factor) = units.into_iter().find_map(|(unit, factor)| Some((rest.strip_prefix(unit)?, factor)))?;
-        (total, text) = (total + digits.parse::<u64>().ok()? * factor, rest);
+        total += digits.parse::<u64>().ok()? * factor;
+        text = rest;
         if text.is_empty() {
             return Some(total);
         }

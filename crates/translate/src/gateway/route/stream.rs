@@ -20,13 +20,15 @@ pub(super) fn build(
     traffic: Traffic,
     context: PolicyContext<'_>,
 ) -> Rules {
-    let (metadata, field) = (&route.metadata, "spec.rules[0]");
+    let metadata = &route.metadata;
+    let field = "spec.rules[0]";
     let tie = (metadata.namespace().to_owned(), metadata.name().to_owned(), 0);
     let only = Match::stream(OrderKey { rank: Vec::new(), created: metadata.creation_timestamp, tie });
     let references = specs.first().map_or(&[][..], |rule| &rule.backend_refs);
     let mut shared = SharedResources::default();
     let shares = references.iter().enumerate().map(|(at, backend)| {
-        let (field, weight) = (format!("{field}.backendRefs[{at}]"), backend.weight.unwrap_or(1));
+        let field = format!("{field}.backendRefs[{at}]");
+        let weight = backend.weight.unwrap_or(1);
         match backends.pool(&mut shared, &backend.reference(), &field, traffic, "its share of the traffic is refused") {
             Some(name) => Share::Pool { name, weight },
             None => Share::Status { status: 500, weight },
@@ -49,7 +51,8 @@ pub(super) fn build(
     // An unknown field of a later rule could take traffic away from the first.
     if let Some(problem) = route.unknown.first().map(|field| Problem::unknown_field(field)).or(invalid) {
         dropped.push(problem.so("all traffic is refused until this is fixed"));
-        (action, shared) = (RouteAction::of(Action::Stream(Vec::new())), SharedResources::default());
+        action = RouteAction::of(Action::Stream(Vec::new()));
+        shared = SharedResources::default();
     } else if references.iter().all(|backend| backend.weight == Some(0)) {
         let message = "no backend has a weight above 0, so all traffic is refused";
         backends.findings.push(Finding::warning(reasons::NO_BACKEND, format!("{field}.backendRefs"), message));

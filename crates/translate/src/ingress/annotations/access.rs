@@ -195,16 +195,14 @@ impl External {
             bad(field.map_or("url", |(field, ..)| field), rejection.why)
         });
         let faults: Vec<_> = faults.collect();
-        match faults.is_empty() {
-            true => read.ok_or_else(|| vec![bad("url", "must be set".to_owned())]),
-            false => Err(faults),
-        }
+        if faults.is_empty() { read.ok_or_else(|| vec![bad("url", "must be set".to_owned())]) } else { Err(faults) }
     }
 }
 
 /// Reads a list annotation that has two names. The newer name wins.
 fn either(reader: &mut Reader<'_>, newer: &Annotation<Networks>, older: &Annotation<Networks>) -> Option<Vec<Network>> {
-    let (first, second) = (reader.take(newer), reader.take(older));
+    let first = reader.take(newer);
+    let second = reader.take(older);
     if first.is_some() && second.is_some() && first != second {
         reader.ignore(older, &format!("{} has a different value and takes precedence", newer.entry.name));
     }

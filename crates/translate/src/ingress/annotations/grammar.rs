@@ -293,7 +293,8 @@ fn versions(text: &str) -> Read<TlsVersions> {
 
 fn conditions(text: &str) -> Read<Retry> {
     let never = Retry { on_error: false, on_timeout: false, ..Retry::default() };
-    let (mut retry, mut off) = (never.clone(), false);
+    let mut retry = never.clone();
+    let mut off = false;
     for word in line(text)?.split_ascii_whitespace() {
         match word {
             "off" => off = true,

@@ -21,7 +21,8 @@ pub fn snippet_digest(text: &str) -> String {
 pub(super) fn policies(texts: &StringMap, namespace: &str) -> Result<Vec<NamespacedName>, String> {
     let mut policies = Vec::new();
     for (at, entry) in texts.get(POLICY).into_iter().flat_map(|text| text.split(',')).enumerate() {
-        let Some((None, name)) = Reference::read(entry).ok().filter(|_| at < POLICIES_MAX) else {
+        let reference = if at < POLICIES_MAX { Reference::read(entry).ok() } else { None };
+        let Some((None, name)) = reference else {
             return Err(format!(
                 "entry {} ({:?}) is invalid; expected the comma-separated names of 1 to {POLICIES_MAX} RoutePolicies \
                  in the namespace of the Ingress",
@@ -40,6 +41,9 @@ pub(super) fn policies(texts: &StringMap, namespace: &str) -> Result<Vec<Namespa
 /// Returns the digest that [`REPLACES_SNIPPETS`] lists for the annotation `name`. No policy can replace a firewall.
 pub(super) fn replaced_digest<'a>(texts: &'a StringMap, name: &str) -> Option<&'a str> {
     let is_nginx_snippet = name.ends_with("-snippet") && !name.starts_with("modsecurity");
-    let entries = texts.get(REPLACES_SNIPPETS).filter(|_| is_nginx_snippet)?.split(',');
+    if !is_nginx_snippet {
+        return None;
+    }
+    let entries = texts.get(REPLACES_SNIPPETS)?.split(',');
     entries.filter_map(|entry| entry.trim().split_once('=')).find(|(of, _)| *of == name).map(|(_, digest)| digest)
 }

@@ -13,9 +13,10 @@ fn parse<G: Grammar>(text: &str) -> Result<G::Value, String> {
 }
 
 fn without_groups(template: &Template) -> Result<(), String> {
-    match template.0.iter().any(|piece| matches!(piece, Piece::Group(_))) {
-        true => Err("$1 to $9 are not available in a policy; remove them".to_owned()),
-        false => Ok(()),
+    if template.0.iter().any(|piece| matches!(piece, Piece::Group(_))) {
+        Err("$1 to $9 are not available in a policy; remove them".to_owned())
+    } else {
+        Ok(())
     }
 }
 

@@ -95,7 +95,7 @@ impl Upstream {
 
     /// Uses the fleet's default backend for error pages.
     pub(crate) fn fall_back_on(&mut self, backend: Option<&(NamespacedName, Option<u16>)>) {
-        self.fleet_backend = backend.filter(|_| !self.error_statuses.is_empty()).cloned();
+        self.fleet_backend = if !self.error_statuses.is_empty() { backend.cloned() } else { None };
     }
 
     /// Returns the Services that may serve error pages.

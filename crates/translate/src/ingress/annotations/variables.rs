@@ -109,7 +109,9 @@ fn pieces(mut text: &str, variable: impl Fn(&str) -> Option<Vec<Piece>>) -> Read
         let word = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
         let (name, rest) = rest.split_at(if rest.starts_with(|c: char| c.is_ascii_digit()) { 1 } else { word });
         let meant = variable(name).ok_or_else(|| Invalid::Variable(format!("${name}")))?;
-        meant.into_iter().for_each(|piece| out.push(piece));
+        for piece in meant.into_iter() {
+            out.push(piece);
+        }
         text = if inner.is_some() { rest.strip_prefix('}').ok_or(Invalid::Syntax)? } else { rest };
     }
     out.push(Piece::Text(text.to_owned()));
@@ -149,7 +151,8 @@ fn template(text: &str) -> Read<Template> {
 
 /// Splits a template before the first character in `at` or the first piece for which `ends` is true.
 fn split_template(template: Template, at: &[char], ends: fn(&Piece) -> bool) -> (Template, Template) {
-    let (mut front, mut back) = (Template::default(), Template::default());
+    let mut front = Template::default();
+    let mut back = Template::default();
     for piece in template.0 {
         match piece {
             piece if !back.0.is_empty() || ends(&piece) => back.push(piece),

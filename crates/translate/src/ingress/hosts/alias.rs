@@ -47,8 +47,9 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
         return Some(AliasState::Lost(existing.conflict()));
     }
     let is_own = |claim: &&AliasClaim| existing.belongs_to(&claim.claimant.source.namespace);
-    let Some(claim) = alias_claims.find(is_own).filter(|_| !existing.has_rule) else {
-        let with_rule = existing.first.as_ref().filter(|_| existing.has_rule);
+    let own_claim = if existing.has_rule { None } else { alias_claims.find(is_own) };
+    let Some(claim) = own_claim else {
+        let with_rule = if existing.has_rule { existing.first.as_ref() } else { None };
         return Some(AliasState::Taken(with_rule.unwrap_or(&existing.owner.source).clone()));
     };
     let host = view.host(&claim.host)?;

@@ -95,21 +95,21 @@ impl HostState {
 
     /// Returns the certificates to serve. With TLS passthrough there are none, so no key is sent to the proxies.
     pub(crate) fn certificates(&self) -> &[CertificateName] {
-        self.tls
-            .as_ref()
-            .filter(|_| self.modes().passthrough.is_none() && self.ports.https.is_some())
-            .map_or(&[], |tls| &tls.certificates)
+        if self.modes().passthrough.is_some() || self.ports.https.is_none() {
+            return &[];
+        }
+        self.tls.as_ref().map_or(&[], |tls| &tls.certificates)
     }
 
     /// Returns what the host resources refer to, except the passthrough pool, which its Ingress keeps.
     pub(crate) fn shared(&self) -> SharedResources {
         let mut shared = SharedResources::default();
         self.certificates().iter().for_each(|name| shared.certificate(name.clone()));
-        self.modes()
-            .client_auth
-            .iter()
-            .filter(|_| self.ports.https.is_some())
-            .for_each(|(.., ca_bundle)| shared.file(ca_bundle));
+        if self.ports.https.is_some()
+            && let Some((.., ca_bundle)) = &self.modes().client_auth
+        {
+            shared.file(ca_bundle);
+        }
         shared
     }
 }
@@ -185,7 +185,9 @@ fn decide_modes(
         let has_root = of_owner.is_some_and(NamespaceClaims::has_root);
         let namespaces = claims.oldest_of_each_namespace().map(|claimant| &claimant.source.namespace);
         let excluded: BTreeSet<_> = namespaces.filter(|namespace| !is_allowed(namespace)).cloned().collect();
-        excluded.iter().for_each(|namespace| drop(requests.to_mut().remove(namespace)));
+        for namespace in excluded.iter() {
+            drop(requests.to_mut().remove(namespace));
+        }
         let mut reservations = Reservations::new(&requests, namespace, has_root, modes.regex.is_some());
         reservations.excluded = excluded;
         // An alias serves the paths of non-owners too.

@@ -60,7 +60,7 @@ impl Reservations {
             reservations.non_owner_protected |= non_owner;
             // Outside regex mode, an exact path has nothing below it.
             for path in request.protected.iter().filter(|path| regex_mode || !path.exact || !path.literal) {
-                let pattern = path.pattern.as_ref().filter(|_| regex_mode || !path.literal);
+                let pattern = if regex_mode || !path.literal { path.pattern.as_ref() } else { None };
                 let prefix = pattern.map_or(&path.prefix, |(prefix, _)| prefix);
                 // The owner's `/` takes all requests of a non-owner's, which then has nothing to protect.
                 if !(non_owner && owner_has_root && prefix == "/") {
@@ -70,7 +70,7 @@ impl Reservations {
                     let entry = reservations.prefixes.entry(prefix.clone()).or_insert_with(reservation);
                     entry.has_default |= served_by_owner && path.is_default;
                 }
-                if let Some((prefix, length)) = pattern.filter(|_| non_owner) {
+                if non_owner && let Some((prefix, length)) = pattern {
                     let trimmed = Some(prefix.trim_end_matches('/')).filter(|trimmed| !trimmed.is_empty());
                     let patterns = reservations.patterns.entry(trimmed.unwrap_or("/").to_owned()).or_default();
                     patterns.push(ReservedPattern { claimant: claimant.clone(), length: *length });

@@ -8,7 +8,9 @@ use crate::references::certificate;
 
 impl Builder<'_> {
     pub(super) fn certificate_requests(&self) -> Box<[CertificateRequest]> {
-        let (view, parsed, mut requests) = (self.view, self.parsed, Vec::new());
+        let view = self.view;
+        let parsed = self.parsed;
+        let mut requests = Vec::new();
         let acme = parsed.acme.as_ref().filter(|acme| acme.may_order);
         let (Some(acme), Some(tls)) = (acme, view.tls(&parsed.key)) else { return Box::default() };
         for (domain, &awaits_secret) in &tls.uncovered {

@@ -46,8 +46,9 @@ impl Builder<'_> {
         let routing = &self.parsed.annotations.routing;
         // A default backend is never rewritten, and does not redirect on the catch-all host.
         let is_path = route.kind != PathKind::Default;
-        let rewrite = routing.rewrite(route.written()).filter(|_| is_path);
-        match (routing.redirect.as_ref().filter(|_| is_path || !site.name.is_any()), rewrite) {
+        let rewrite = if is_path { routing.rewrite(route.written()) } else { None };
+        let redirect = if is_path || !site.name.is_any() { routing.redirect.as_ref() } else { None };
+        match (redirect, rewrite) {
             (Some((status, url)), _) => Action::RedirectTo { status: *status, url: url.clone() },
             (None, Some(Rewrite::Redirect(url))) => Action::RedirectTo { status: 302, url: url.clone() },
             // A route without a backend keeps its claim, so that requests never fall through to a wider path.
@@ -83,8 +84,9 @@ fn lies_below(route: &Route, host: &HostState, path: &str) -> bool {
     if path == "/" {
         return true;
     }
-    let (own, above) = (config::compared(&route.path), config::compared(path.trim_end_matches('/')));
-    let rest = own.strip_prefix(&*above).filter(|_| route.expression.is_none() && !above.is_empty());
+    let own = config::compared(&route.path);
+    let above = config::compared(path.trim_end_matches('/'));
+    let rest = if route.expression.is_none() && !above.is_empty() { own.strip_prefix(&*above) } else { None };
     // In regex mode `/open` matches `/opener` too; `/open/` does not.
     let ends_there = host.modes().regex.is_none() || route.written().ends_with('/');
     rest.is_some_and(|rest| rest.starts_with('/') || (rest.is_empty() && ends_there))

@@ -78,7 +78,8 @@ impl Builder<'_> {
         if parsed.canary_routes.is_empty() {
             self.unused("spec.rules".to_owned(), "it has no paths; add those of the main Ingress");
         }
-        let (mut decided, mut unprotected) = (BTreeSet::new(), BTreeSet::new());
+        let mut decided = BTreeSet::new();
+        let mut unprotected = BTreeSet::new();
         for (main, decisions) in self.view.decisions(&parsed.key).into_iter().flat_map(SmallMap::iter) {
             for ((at, _), decision) in decisions {
                 let Some((_, route)) = parsed.canary_routes.get(*at) else { continue };
@@ -101,7 +102,9 @@ impl Builder<'_> {
                 }
             }
         }
-        unprotected.into_iter().for_each(|(field, main)| self.unprotected(field, main));
+        for (field, main) in unprotected.into_iter() {
+            self.unprotected(field, main);
+        }
         for (at, (domain, route)) in parsed.canary_routes.iter().enumerate() {
             if self.backend(route).is_some() && !decided.contains(&at) {
                 let what = match route.kind {

@@ -45,7 +45,8 @@ impl Builder<'_> {
     }
 
     pub(super) fn certificate_conflict(&mut self, site: ServedHost<'_>) {
-        let (domain, chosen) = (site.name, site.host.tls.as_ref());
+        let domain = site.name;
+        let chosen = site.host.tls.as_ref();
         let own = self.view.tls(&self.parsed.key).and_then(|tls| tls.certificates.get(domain));
         if own.is_some_and(|own| !own.is_empty() && chosen.is_none_or(|chosen| *own != chosen.certificates)) {
             let message = match chosen.and_then(|chosen| chosen.source.as_ref()) {
@@ -94,12 +95,16 @@ impl Builder<'_> {
             let mut conflicts = Vec::from_iter(self.path_conflict(site, route));
             conflicts.extend(self.reserved_path_conflicts(site, route));
             let shadowed = !conflicts.is_empty();
-            let yields_to = conflicts.iter().filter_map(|conflict| conflict.yields_to).min().filter(|_| site.non_owner);
+            let yields_to =
+                if site.non_owner { conflicts.iter().filter_map(|conflict| conflict.yields_to).min() } else { None };
             // No route is wider than a default backend.
             if !(shadowed && site.non_owner && route.kind == PathKind::Default) {
                 placed.push(PlacedRoute { route, shadowed, yields_to });
             }
-            let Some(PathConflict { why, .. }) = conflicts.first().filter(|_| served) else { continue };
+            if !served {
+                continue;
+            }
+            let Some(PathConflict { why, .. }) = conflicts.first() else { continue };
             let what = match route.kind {
                 PathKind::Exact => format!("exact path {:?}", shorten(&route.path)),
                 PathKind::Prefix => format!("path {:?}", shorten(&route.path)),
@@ -118,10 +123,10 @@ impl Builder<'_> {
 
     /// Returns why a route loses its path to another. A route with an invalid path does not compete.
     fn path_conflict(&self, site: ServedHost<'_>, route: &Route) -> Option<PathConflict> {
-        let winner = self
-            .view
-            .path_winner(&route.slot(site.key.clone()), &site.host.owner.source.namespace)
-            .filter(|_| route.fault().is_none())?;
+        if route.fault().is_some() {
+            return None;
+        }
+        let winner = self.view.path_winner(&route.slot(site.key.clone()), &site.host.owner.source.namespace)?;
         let other = &winner.claimant.source;
         let why = if *other == self.parsed.key {
             (winner.number != route.number).then(|| "is defined twice; the first one is used".to_owned())?
@@ -136,9 +141,15 @@ impl Builder<'_> {
 
     /// Returns why a non-owner Ingress may not use an otherwise free path (ADR 0060, 0065).
     fn reserved_path_conflicts(&self, site: ServedHost<'_>, route: &Route) -> Vec<PathConflict> {
-        let (modes, mut conflicts) = (site.host.modes(), Vec::new());
-        let Some(reservations) = modes.reservations.as_ref().filter(|_| site.non_owner) else { return conflicts };
-        let (path, own, owner) = (route.literal_prefix(), self.parsed.claimant(site.claim), &site.host.owner.source);
+        let modes = site.host.modes();
+        let mut conflicts = Vec::new();
+        if !site.non_owner {
+            return conflicts;
+        }
+        let Some(reservations) = modes.reservations.as_ref() else { return conflicts };
+        let path = route.literal_prefix();
+        let own = self.parsed.claimant(site.claim);
+        let owner = &site.host.owner.source;
         let comes_first = |other: &Claimant| {
             other.source.namespace == owner.namespace
                 || (other.source.namespace != own.source.namespace && *other < own)
@@ -163,9 +174,10 @@ impl Builder<'_> {
             conflicts.push(PathConflict { why, yields_to: None });
         }
         // The backend that serves the path of an authentication service decides which requests pass.
-        let (claimed, namespace) = (order::claimed_prefix(route), &own.source.namespace);
+        let claimed = order::claimed_prefix(route);
+        let namespace = &own.source.namespace;
         let user = reservations.auth_user(&own, &claimed);
-        let global = reservations.global_auth_path.as_ref().filter(|_| site.key.fleet.namespace != *namespace);
+        let global = if site.key.fleet.namespace != *namespace { reservations.global_auth_path.as_ref() } else { None };
         let is_global = global.is_some_and(|path| path.is_served_by(&claimed));
         if let Some(source) = user.map(|user| &user.source).or(is_global.then_some(owner)) {
             let kind = user.map_or("Ingress", |user| reservations.kind_of(user));

@@ -34,7 +34,8 @@ impl<'a> Builder<'a> {
             None => return None,
         };
         let mut forward = ForwardAction::to(vec![share]);
-        (forward.timeouts, forward.retries) = (upstream.timeouts.clone(), upstream.retries);
+        forward.timeouts = upstream.timeouts.clone();
+        forward.retries = upstream.retries;
         *forward.options = upstream.options.clone();
         let of_policies = self.resolved.route_policies.iter().map(|policy| &policy.forwarding);
         ForwardSettings::apply(&Vec::from_iter(of_policies.chain([&upstream.own_settings])), &mut forward);

@@ -26,7 +26,8 @@ const CANARIES_NAMED: usize = 16;
 
 impl Builder<'_> {
     pub(super) fn fragment(&mut self, site: ServedHost<'_>, placed: &[PlacedRoute<'_>], disabled: Option<&Disabled>) {
-        let (claimant, modes) = (self.parsed.claimant(site.claim), site.host.modes());
+        let claimant = self.parsed.claimant(site.claim);
+        let modes = site.host.modes();
         let mut whole = true;
         if modes.passthrough.as_ref() == Some(&self.parsed.key) {
             let tls = if self.missing_required_policy(site.name).is_none() { self.passthrough(site) } else { None };
@@ -34,7 +35,8 @@ impl Builder<'_> {
             whole = tls.is_some();
             self.passthrough_hosts.extend(tls.map(|tls| (site.name.clone(), tls)));
         }
-        let (mut matches, mut actions) = (Vec::new(), Vec::new());
+        let mut matches = Vec::new();
+        let mut actions = Vec::new();
         let reserved = reserved_paths_if_oversized(site);
         for &PlacedRoute { route, shadowed, mut yields_to } in placed {
             let at = RankContext { shadowed, ..rank_context(site, &claimant) };
@@ -45,7 +47,9 @@ impl Builder<'_> {
                 own = vec![order::merged_for_non_owner(&prefix, at)];
                 yields_to = yields_to.filter(|length| *length < prefix.len());
             }
-            yields_to.iter().for_each(|length| order::rank_below(&mut own, *length));
+            for length in yields_to.iter() {
+                order::rank_below(&mut own, *length);
+            }
             if disabled.is_none() && !(shadowed && site.non_owner) {
                 let mut action = self.route(site, route, valid && whole && !shadowed);
                 action.tls_only = needs_certificate(site) && !route.solves_acme();
@@ -122,7 +126,8 @@ impl Builder<'_> {
             }
             Some(message) => (reasons::PATH_INVALID, message),
             None if route.expression.is_some() && !at.regex_mode && !route.merged => {
-                let (host, owner) = (&site.key.domain, &site.host.owner.source.namespace);
+                let host = &site.key.domain;
+                let owner = &site.host.owner.source.namespace;
                 let message = format!(
                     "the path returns 503: only namespace {owner} can enable regex mode on host {host}; remove use-regex and rewrite-target"
                 );
@@ -209,7 +214,10 @@ fn reserved_paths_if_oversized(site: ServedHost<'_>) -> Option<BTreeSet<&str>> {
 
 /// Returns the shortest prefix of a route's path that is not also the start of a reserved path.
 fn unreserved_prefix(route: &Route, reserved: &BTreeSet<&str>) -> Option<String> {
-    let path = Some(route.literal_prefix()).filter(|_| route.kind != PathKind::Default)?;
+    if route.kind == PathKind::Default {
+        return None;
+    }
+    let path = Some(route.literal_prefix())?;
     let is_free = |prefix: &&str| reserved.range(*prefix..).next().is_none_or(|next| !next.starts_with(prefix));
     (1..=path.len()).filter_map(|end| path.get(..end)).find(is_free).map(str::to_owned)
 }

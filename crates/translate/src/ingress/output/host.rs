@@ -24,7 +24,10 @@ pub(super) struct ServedHost<'a> {
 impl Builder<'_> {
     pub(super) fn domain(&mut self, key: &HostKey, claim: &DomainClaim) {
         // An alias is served and reported with its host.
-        let Some(host) = self.view.host(key).filter(|_| claim.field != Field::Alias) else { return };
+        if claim.field == Field::Alias {
+            return;
+        }
+        let Some(host) = self.view.host(key) else { return };
         let non_owner = !host.belongs_to(&self.parsed.key.namespace);
         if non_owner && (claim.weak || !host.admits(&self.parsed.key.namespace)) {
             self.host_conflict(key, host, claim);

@@ -59,9 +59,13 @@ impl Builder<'_> {
         }
         let why =
             self.closure(site).or_else(|| self.passthrough_conflict(site)).or_else(|| self.client_auth_conflict(site));
-        let why = why.filter(|_| self.parsed.has_rule(site.claim))?;
+        if !self.parsed.has_rule(site.claim) {
+            return None;
+        }
+        let why = why?;
         let message = format!("the Ingress returns 503 on host {}: {why}", site.name);
-        (self.partial, self.blocked) = (true, true);
+        self.partial = true;
+        self.blocked = true;
         self.report(Finding::warning(reasons::TLS_MODE_CONFLICT, site.claim.field.to_string(), message.clone()));
         Some(Disabled { code: reasons::TLS_MODE_CONFLICT.to_owned(), message })
     }
@@ -83,7 +87,8 @@ impl Builder<'_> {
     }
 
     fn passthrough_conflict(&self, site: ServedHost<'_>) -> Option<String> {
-        let (modes, annotations) = (site.host.modes(), &self.parsed.annotations);
+        let modes = site.host.modes();
+        let annotations = &self.parsed.annotations;
         let why = match (&modes.passthrough, &modes.passthrough_blocked_by) {
             (Some(passing), _) if *passing == self.parsed.key => return None,
             (Some(passing), _) if annotations.routing.passthrough || annotations.access.restricts_clients() => {
@@ -142,7 +147,9 @@ impl Builder<'_> {
         if site.claim.weak || !self.parsed.has_rule(site.claim) {
             return;
         }
-        let (modes, name, field) = (site.host.modes(), site.name, || site.claim.field.to_string());
+        let modes = site.host.modes();
+        let name = site.name;
+        let field = || site.claim.field.to_string();
         if let Some(cause) = modes.regex.as_ref().filter(|cause| **cause != self.parsed.key)
             && site.claim.routes.iter().any(|route| route.expression.is_none() && route.kind != PathKind::Default)
         {
@@ -152,7 +159,9 @@ impl Builder<'_> {
             );
             self.report(Finding::note(reasons::REGEX_MODE, field(), message));
         }
-        if let Some((source, ..)) = modes.client_auth.as_ref().filter(|_| self.resolved.client_auth.is_none()) {
+        if self.resolved.client_auth.is_none()
+            && let Some((source, ..)) = modes.client_auth.as_ref()
+        {
             let message = format!(
                 "all paths of host {name} request client certificates because Ingress {source} sets auth-tls-secret"
             );
@@ -165,7 +174,7 @@ impl Builder<'_> {
     }
 
     fn report_passthrough(&mut self, site: ServedHost<'_>, passing: &NamespacedName) {
-        let root = site.claim.root().filter(|_| *passing == self.parsed.key);
+        let root = if *passing == self.parsed.key { site.claim.root() } else { None };
         if root.is_some() && self.parsed.annotations.access.limits.is_some() {
             let what = "the limit-* annotations apply only to plain HTTP, because the proxy cannot see encrypted requests; enforce limits in the backend";
             self.report_annotation("ssl-passthrough", Finding::warning, reasons::PASSTHROUGH, what);

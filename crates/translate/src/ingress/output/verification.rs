@@ -12,8 +12,12 @@ const OR_DISABLE: &str = "or set proxy-ssl-verify to \"off\" if the fleet lists 
 impl Builder<'_> {
     /// Checks a backend whose certificate must be valid for `name`.
     pub(super) fn check_backend_tls(&mut self, target: &Target, name: &str) {
-        let (upstream, resolved) = (&self.parsed.annotations.upstream, self.resolved);
-        let Some(tls) = upstream.tls.as_ref().filter(|_| !upstream.unverified) else { return };
+        let upstream = &self.parsed.annotations.upstream;
+        let resolved = self.resolved;
+        if upstream.unverified {
+            return;
+        }
+        let Some(tls) = upstream.tls.as_ref() else { return };
         if resolved.backend_ca_bundle.is_none() {
             let problem = match target.info.external {
                 _ if is_private_name(name) => "which no public CA certifies, so requests return 502",
@@ -27,7 +31,7 @@ impl Builder<'_> {
             self.report_annotation("backend-protocol", Finding::warning, reasons::BACKEND_CA_MISSING, &what);
         } else if let Some(pinned) = &resolved.backend_pinned {
             // An IP address is matched against other entries of the certificate.
-            let domain = name.parse::<Domain>().ok().filter(|_| name.parse::<std::net::IpAddr>().is_err());
+            let domain = if name.parse::<std::net::IpAddr>().is_err() { name.parse::<Domain>().ok() } else { None };
             if domain.is_some_and(|domain| !pinned.iter().any(|leaf| leaf.covers(&domain)))
                 && let Some(covered) = pinned.iter().flat_map(|leaf| &leaf.names).next()
             {

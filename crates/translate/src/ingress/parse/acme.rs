@@ -39,7 +39,8 @@ impl Parsed {
     }
 
     pub(crate) fn acme_hosts(&self, settings: &Settings, rules: &Rules, annotations: &StringMap) -> Option<AcmeHosts> {
-        let fleet = self.fleet.as_ref().filter(|_| settings.acme_namespace.is_some())?;
+        settings.acme_namespace.as_ref()?;
+        let fleet = self.fleet.as_ref()?;
         let listed = self.tls.iter().flat_map(|entry| &entry.hosts).filter(|host| self.domains.contains(host));
         let secrets: BTreeMap<_, _> = listed
             .filter_map(|host| Some((host.clone(), acme::secret_of(settings, &self.acme_host(host)?)?)))

@@ -56,8 +56,11 @@ impl Parsed {
         }
         let mut aliases = routing.aliases.iter().filter(|alias| hosts.binary_search(alias).is_err() && !alias.is_any());
         for host in &hosts {
-            let www_name =
-                www_name(host).filter(|_| routing.from_to_www).map(|www_name| (www_name, AliasKind::WwwRedirect));
+            let www_name = if routing.from_to_www {
+                www_name(host).map(|www_name| (www_name, AliasKind::WwwRedirect))
+            } else {
+                None
+            };
             let mut names: Vec<_> =
                 aliases.by_ref().map(|alias| (alias.clone(), AliasKind::Alias)).chain(www_name).collect();
             names.sort();

@@ -195,7 +195,9 @@ impl Parsed {
 impl Route {
     /// Returns a route for exactly `/`, without a backend.
     pub(crate) fn root() -> Route {
-        let (kind, path, field) = (PathKind::Exact, "/".into(), Field::None);
+        let kind = PathKind::Exact;
+        let path = "/".into();
+        let field = Field::None;
         Route { kind, path, original: None, expression: None, merged: false, number: 0, service: None, field }
     }
 
@@ -222,10 +224,10 @@ impl Route {
 
     /// Returns the lowercase prefix of every path that the route matches.
     pub(crate) fn literal_prefix(&self) -> String {
-        self.expression
-            .as_ref()
-            .filter(|_| !self.merged)
-            .map_or_else(|| config::compared(&self.path).to_ascii_lowercase(), |one| one.literal_prefix.clone())
+        match &self.expression {
+            Some(expression) if !self.merged => expression.literal_prefix.clone(),
+            _ => config::compared(&self.path).to_ascii_lowercase(),
+        }
     }
 
     /// Returns whether the route matches only ACME challenges.
@@ -275,7 +277,8 @@ pub(crate) fn read(
     pinned: Option<&BTreeSet<Domain>>,
     mut findings: Vec<Finding>,
 ) -> Parsed {
-    let (key, texts) = (&ingress.metadata.key, &ingress.metadata.annotations);
+    let key = &ingress.metadata.key;
+    let texts = &ingress.metadata.annotations;
     let mut annotations = match rules {
         Some(rules) => rules.annotations(texts, &key.namespace),
         None => Arc::new(annotations::read(texts, &key.namespace, &ProxySettings::default())),

@@ -150,7 +150,9 @@ impl Converter<'_> {
                 self.member(last, &mut escaped);
             }
         }
-        self.out.extend(escaped.iter().filter(|_| !negated).flat_map(|escapes| ["|", escapes]));
+        if !negated {
+            self.out.extend(escaped.iter().flat_map(|escapes| ["|", escapes]));
+        }
         self.out.push(')');
     }
 

@@ -159,9 +159,12 @@ impl Builder<'_> {
     }
 
     fn route(&mut self, kind: &str) -> Value {
-        let condition = |it: &mut Self| match it.has("regex condition") {
-            true => json!({"name": format!("x-{}", it.items), "type": "RegularExpression", "value": it.regex()}),
-            false => it.header(),
+        let condition = |it: &mut Self| {
+            if it.has("regex condition") {
+                json!({"name": format!("x-{}", it.items), "type": "RegularExpression", "value": it.regex()})
+            } else {
+                it.header()
+            }
         };
         let matcher = |it: &mut Self| {
             let headers = it.list("conditions", 0, 16, condition);
@@ -235,9 +238,12 @@ impl Builder<'_> {
     }
 
     fn route_policy(&mut self) -> Value {
-        let values = |it: &mut Self| match it.has("regex") {
-            true => json!({"path": {"regex": it.list("values", 1, 4_000, Builder::regex)}}),
-            false => json!({"path": {"prefix": it.list("values", 1, 4_000, Builder::path)}}),
+        let values = |it: &mut Self| {
+            if it.has("regex") {
+                json!({"path": {"regex": it.list("values", 1, 4_000, Builder::regex)}})
+            } else {
+                json!({"path": {"prefix": it.list("values", 1, 4_000, Builder::path)}})
+            }
         };
         let rule =
             |it: &mut Self| json!({"when": it.list("conditions", 1, 16, values), "respond": {"statusCode": 403}});

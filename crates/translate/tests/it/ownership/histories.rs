@@ -51,9 +51,8 @@ fn random_spec(rng: &mut Rng, kind: char, objects: &[Object]) -> Spec {
     match kind {
         'i' => Spec::Ingress((0..=rng.index(2)).map(|_| host(rng, &["*.x.io", "*"])).collect()),
         'g' => {
-            let listener = |rng: &mut Rng| match rng.one_in(8) {
-                true => (TCP_PORT, 9000),
-                false => (host(rng, &of_gateway), *rng.pick(&[80, 443])),
+            let listener = |rng: &mut Rng| {
+                if rng.one_in(8) { (TCP_PORT, 9000) } else { (host(rng, &of_gateway), *rng.pick(&[80, 443])) }
             };
             Spec::Gateway((0..=rng.index(2)).map(|_| listener(rng)).collect())
         }
@@ -123,7 +122,9 @@ fn translation_agrees_with_the_model() {
             }
             // The table from before the step is an input of the pure function.
             let mut input = engine.cluster().clone();
-            changes.iter().for_each(|change| input.apply(change));
+            for change in changes.iter() {
+                input.apply(change);
+            }
             if rng.one_in(5) {
                 engine = restart_after(&engine, changes);
             } else {

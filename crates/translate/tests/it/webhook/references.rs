@@ -108,7 +108,7 @@ fn a_host_is_reported_exactly_if_translation_gives_it_to_the_ingress_of_another_
     // Each other claim is absent, or from 2000, 2010 or 2020.
     for (case, shares) in (0..256).flat_map(|case| [(case, false), (case, true)]) {
         let others = claims.iter().enumerate().filter_map(|(at, (namespace, host))| {
-            let decade = (case >> (2 * at) & 3_usize).checked_sub(1)?;
+            let decade = ((case >> (2 * at)) & 3_usize).checked_sub(1)?;
             Some(claim(namespace, &format!("other-{at}"), host, 2000 + 10 * decade))
         });
         let others: Vec<_> = others.chain([object("Service", "shop", "web")]).collect();

@@ -47,7 +47,8 @@ impl Window {
 impl ResponseBody {
     /// Buffers up to 1 MiB if the budget allows. `observer` is notified of what the client consumed.
     pub fn read_ahead(self, account: &Account, observer: Box<dyn BodyObserver>) -> ResponseBody {
-        let (length, complete) = (self.size_hint().exact(), self.is_end_stream());
+        let length = self.size_hint().exact();
+        let complete = self.is_end_stream();
         let wanted = length.and_then(|length| u32::try_from(length).ok()).unwrap_or(AHEAD_MAX).min(AHEAD_MAX);
         let mut reservation = account.buffers.responses.share(&account.namespace);
         let size = if reservation.grow_to(wanted.into()) { wanted } else { 1 };
