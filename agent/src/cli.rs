@@ -39,8 +39,8 @@ struct Arguments {
     /// heartbeats if that input is a socket.
     #[arg(long)]
     supervised: bool,
-    /// Run the agent in a child process, and restart it when it exits or hangs. This keeps the container running, so the
-    /// pod stays ready.
+    /// Run the agent in a child process, and restart it when it exits or hangs. This keeps the container running, so
+    /// the pod stays ready.
     #[arg(long, conflicts_with = "supervised")]
     auto_restart: bool,
     /// This is the child process of --auto-restart.

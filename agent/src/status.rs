@@ -107,7 +107,8 @@ impl Default for Status {
         registry.register("streams", "Streams opened", status.streams.clone());
         registry.register(
             "certificate_expiration_timestamp_seconds",
-            "Expiration of the agent's certificate in Unix time, or 0 without one. Renewal is failing if less than half of the lifetime remains",
+            "Expiration of the agent's certificate in Unix time, or 0 without one. Renewal is failing if less than \
+             half of the lifetime remains",
             status.certificate_expiration.clone(),
         );
         registry.register_with_unit(

@@ -18,8 +18,8 @@ use crate::webhook::WebhookArgs;
 #[derive(Clone, Debug, Parser)]
 #[command(name = "scalws-controller", version, after_help = EXAMPLES)]
 pub struct Args {
-    /// Run as a child of `scalwsctl up`: serve only the default fleet, with built-in classes, and exit when the parent process dies
-    /// or standard input closes.
+    /// Run as a child of `scalwsctl up`: serve only the default fleet, with built-in classes, and exit when the parent
+    /// process dies or standard input closes.
     #[arg(long)]
     pub supervised: bool,
     /// The source of objects.
@@ -150,7 +150,8 @@ pub struct ReplicaArgs {
     /// The address to which followers redirect agents while this replica is the leader [default: --listen].
     #[arg(long, value_name = "HOST")]
     pub advertise: Option<String>,
-    /// Elect a leader through a Lease. With `false` this must be the only controller, and it keeps the epoch in --state.
+    /// Elect a leader through a Lease. With `false` this must be the only controller, and it keeps the epoch in
+    /// --state.
     #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set, default_value_t = true)]
     pub leader_elect: bool,
     /// The Lease for leader election.

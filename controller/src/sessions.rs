@@ -100,7 +100,11 @@ impl Sessions {
                             publisher.raise_epoch(epoch);
                         }
                         Err(error) => {
-                            tracing::error!(%error, repeats = true, "failed to raise the epoch; agents with a higher one get no updates")
+                            tracing::error!(
+                                %error,
+                                repeats = true,
+                                "failed to raise the epoch; agents with a higher one get no updates"
+                            )
                         }
                     }
                 });
@@ -199,7 +203,13 @@ impl SessionHandler for Sessions {
             Event::MembersStillRefused(sets) => record(AgentEvent::MembersStillRejected(sets)),
             Event::EpochReported(epoch) => self.raise_epoch(epoch),
             Event::EpochRejected(epoch) => {
-                tracing::error!(agent = name, fleet = %fleet, epoch, repeats = true, "agent reported an implausible epoch");
+                tracing::error!(
+                    agent = name,
+                    fleet = %fleet,
+                    epoch,
+                    repeats = true,
+                    "agent reported an implausible epoch"
+                );
             }
             Event::Welcomed => record(AgentEvent::Welcomed { session }),
             Event::Quarantined { leaves, .. } => {
@@ -253,7 +263,13 @@ impl SessionHandler for Sessions {
 }
 
 fn overdue(fleet: &FleetName, name: &str, version: Version) {
-    tracing::warn!(agent = name, fleet = %fleet, %version, repeats = true, "timed out waiting for an ACK; starting a resync");
+    tracing::warn!(
+        agent = name,
+        fleet = %fleet,
+        %version,
+        repeats = true,
+        "timed out waiting for an ACK; starting a resync"
+    );
 }
 
 fn reason(close: &Close) -> String {

@@ -202,7 +202,9 @@ impl Up {
             (result, _) => {
                 let _ = child.kill();
                 let _ = child.wait();
-                readers.into_iter().for_each(|r| drop(r.join()));
+                for r in readers.into_iter() {
+                    drop(r.join());
+                }
                 let text = logs.lock().clone();
                 Err(result.err().unwrap_or_else(|| anyhow::anyhow!("no up.json"))).context(text)
             }

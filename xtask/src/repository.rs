@@ -19,7 +19,8 @@ pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
 }
 
-/// Returns the directory for downloads and builds that all clones share, as the XDG Base Directory Specification has it.
+/// Returns the directory for downloads and builds that all clones share, as the XDG Base Directory Specification has
+/// it.
 pub(crate) fn cache() -> PathBuf {
     let configured = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     configured.or_else(|| Some(std::env::home_dir()?.join(".cache"))).unwrap_or_else(target).join("scalws")

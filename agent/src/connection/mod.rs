@@ -286,7 +286,12 @@ impl<B: Bootstrap> Connector<B> {
                 if self.failures.is_multiple_of(FAILURES_BEFORE_REENROLL * self.candidates.len().max(1)) {
                     self.enrollment.identity = None;
                 }
-                tracing::warn!(controller = attempt.address.push, error = %e, repeats = true, "failed to connect to the controller");
+                tracing::warn!(
+                    controller = attempt.address.push,
+                    error = %e,
+                    repeats = true,
+                    "failed to connect to the controller"
+                );
                 Err(e.outcome())
             }
         }

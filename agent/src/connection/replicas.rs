@@ -15,7 +15,8 @@ use super::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
 
 /// How long resolved addresses are cached.
 const DNS_TTL: Duration = Duration::from_secs(5);
-/// How long an attempt waits for a lookup if addresses are known. The DNS server may have failed with the leader's node.
+/// How long an attempt waits for a lookup if addresses are known. The DNS server may have failed with the leader's
+/// node.
 const DNS_WAIT: Duration = Duration::from_millis(100);
 /// Timeout for a DNS lookup. On failure the previous addresses are kept.
 const DNS_TIMEOUT: Duration = Duration::from_secs(2);

@@ -335,7 +335,15 @@ impl Driver {
             Report::Refused { version, root, code, message, transient, .. } => {
                 self.transfer_began = None;
                 self.status.refused.inc();
-                tracing::error!(%version, root = %root.short(), code, trace_id, why = message, repeats = transient, "push rejected");
+                tracing::error!(
+                    %version,
+                    root = %root.short(),
+                    code,
+                    trace_id,
+                    why = message,
+                    repeats = transient,
+                    "push rejected"
+                );
             }
             Report::MembersApplied { .. } => _ = self.status.members.inc(),
             Report::MembersRefused { set, code, message, .. } => {

@@ -83,7 +83,8 @@ impl From<instant_acme::Error> for CaError {
                         status if status.is_server_error() => ErrorKind::Unavailable,
                         _ => error.kind,
                     };
-                    // Deactivation has no type of its own (RFC 8555 section 7.3.6), so match Pebble's and Boulder's text.
+                    // Deactivation has no type of its own (RFC 8555 section 7.3.6), so match Pebble's and Boulder's
+                    // text.
                     // The error of a challenge can quote a tenant's response, but never arrives here.
                     let phrases = ["Account has been deactivated", "Account is not valid, has status"];
                     let is_deactivated = phrases.iter().any(|phrase| error.message.contains(phrase));

@@ -5,7 +5,8 @@
 //!
 //! - `policy`, `quota`, `record` and `schedule` decide what happens when. They have no I/O or clock.
 //! - `transport`, `error` and `accounts` connect to the CA.
-//! - `order` takes one order to its certificate, `host` runs the steps of one host, and `driver` runs one task per host.
+//! - `order` takes one order to its certificate, `host` runs the steps of one host, and `driver` runs one task per
+//!   host.
 
 mod accounts;
 mod args;

@@ -26,7 +26,8 @@ use tokio_stream::wrappers::{TcpListenerStream, UnixListenerStream};
 use access::Access;
 pub use routes::Api;
 
-/// The connection limit per listener. A further connection evicts one, so idle clients cannot block the kubelet's probes.
+/// The connection limit per listener. A further connection evicts one, so idle clients cannot block the kubelet's
+/// probes.
 const MAX_CONNECTIONS: usize = 256;
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The path prefix of the per-host configuration.

@@ -55,13 +55,15 @@ fn start(args: &Args) -> anyhow::Result<()> {
     }
     if args.replica.ca_dir.is_none() && args.replica.ca_secret.is_none() {
         bail!(
-            "no CA is configured: pass --ca-secret NAMESPACE/NAME or --ca-dir DIR (see `scalwsctl ca init`), or use `scalwsctl up`"
+            "no CA is configured: pass --ca-secret NAMESPACE/NAME or --ca-dir DIR (see `scalwsctl ca init`), or use \
+             `scalwsctl up`"
         );
     }
     startup::run(args)
 }
 
-/// Only the Lease keeps two controllers, such as those of a rolling update, from both writing status and rotating the CA.
+/// Only the Lease keeps two controllers, such as those of a rolling update, from both writing status and rotating the
+/// CA.
 fn check_leader_election(args: &Args) -> anyhow::Result<()> {
     if !args.replica.leader_elect && (args.source == SourceKind::Cluster || args.replica.ca_secret.is_some()) {
         bail!("--source cluster and --ca-secret require leader election; remove --leader-elect=false");

@@ -224,7 +224,8 @@ fn election_settings(replica: &ReplicaArgs, identity: &str) -> anyhow::Result<el
     Ok(settings)
 }
 
-/// Joins the leader election. The returned future applies its results until `stop` completes, and then releases the Lease.
+/// Joins the leader election. The returned future applies its results until `stop` completes, and then releases the
+/// Lease.
 async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     args: &Args,
     settings: election::Settings,

@@ -75,7 +75,15 @@ impl PodAuthenticator {
         let agent = self.agent(&bound).await;
         if let Err(rejection) = &agent {
             let BoundToken { namespace, service_account, pod, uid, .. } = &bound;
-            tracing::warn!(namespace, service_account, pod, uid, reason = %rejection, repeats = true, "rejected a pod's enrollment");
+            tracing::warn!(
+                namespace,
+                service_account,
+                pod,
+                uid,
+                reason = %rejection,
+                repeats = true,
+                "rejected a pod's enrollment"
+            );
         }
         agent
     }

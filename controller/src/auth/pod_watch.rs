@@ -117,7 +117,8 @@ async fn step(watcher: &mut Watcher<WatchedPod>, scope: &PodScope, pod_index: &P
 #[derive(Debug, PartialEq)]
 struct WatchedPod {
     uid: String,
-    /// Whether a workload controls the pod. Operators isolate a compromised pod by changing its labels, which removes its owner.
+    /// Whether a workload controls the pod. Operators isolate a compromised pod by changing its labels, which removes
+    /// its owner.
     owned: bool,
     running: Option<RunningPod>,
 }

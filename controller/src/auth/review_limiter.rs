@@ -79,8 +79,8 @@ impl ReviewLimiter {
         ReviewLimiter { pods, namespaces, unverified: Bucket::full(UNVERIFIED, now), rejected }
     }
 
-    /// Decides whether to review a token. `pod` is the namespace and UID of an existing pod, and must be set only if the
-    /// API server signed the token for that pod.
+    /// Decides whether to review a token. `pod` is the namespace and UID of an existing pod, and must be set only if
+    /// the API server signed the token for that pod.
     pub(super) fn admit(
         &mut self,
         token: &blake3::Hash,

@@ -1,6 +1,7 @@
 //! Verifies the signatures of ServiceAccount tokens locally, with the API server's public keys.
 //!
-//! The result only selects a TokenReview budget. It never authenticates or rejects a token, so missing or outdated keys are safe.
+//! The result only selects a TokenReview budget. It never authenticates or rejects a token, so missing or outdated keys
+//! are safe.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +62,8 @@ pub(super) struct SigningKeys {
 }
 
 impl SigningKeys {
-    /// Returns whether a cached key signed the token. If none did, requests a refresh, because the keys may have rotated.
+    /// Returns whether a cached key signed the token. If none did, requests a refresh, because the keys may have
+    /// rotated.
     pub(super) fn signed(&self, token: &str) -> bool {
         let signed = self.keys.load().iter().any(|key| key.signed(token));
         if !signed {

@@ -47,7 +47,11 @@ impl BundlePublisher {
                 && self.published.get(namespace) != Some(&Err(error.clone()))
             {
                 let name = &self.named.name;
-                tracing::error!(config_map = %format_args!("{namespace}/{name}"), error, "failed to publish the CA bundle; new agents in this namespace cannot verify the controller");
+                tracing::error!(
+                    config_map = %format_args!("{namespace}/{name}"),
+                    error,
+                    "failed to publish the CA bundle; new agents in this namespace cannot verify the controller"
+                );
             }
         }
         self.published = published;

@@ -56,7 +56,8 @@ impl Settings {
         let Lifetimes { ca, certificate } = self.lifetimes;
         if certificate * 8 > ca {
             bail!(
-                "--certificate-lifetime {certificate:?} must be at most an eighth of --ca-lifetime {ca:?} to leave time for CA rotation"
+                "--certificate-lifetime {certificate:?} must be at most an eighth of --ca-lifetime {ca:?} to leave \
+                 time for CA rotation"
             );
         }
         Ok(())
@@ -109,7 +110,8 @@ impl CaSync {
             let contents = match with_timeout(api.get_opt(&name)).await.with_context(what)? {
                 Some(mut secret) => Contents::read(&mut secret).with_context(|| {
                     format!(
-                        "{}: fix the Secret, or stop all controllers and delete it and the CA bundle ConfigMap to get a new CA and re-enroll all agents",
+                        "{}: fix the Secret, or stop all controllers and delete it and the CA bundle ConfigMap to get \
+                         a new CA and re-enroll all agents",
                         what()
                     )
                 })?,
@@ -119,8 +121,7 @@ impl CaSync {
                     continue;
                 }
                 None => {
-                    let contents =
-                        Contents::generate(SystemTime::now(), settings.lifetimes.ca).with_context(what)?;
+                    let contents = Contents::generate(SystemTime::now(), settings.lifetimes.ca).with_context(what)?;
                     let secret = contents.secret(&namespace, &name);
                     match with_timeout(api.create(&PostParams::default(), &secret)).await {
                         Ok(_) => tracing::info!(secret = %format_args!("{namespace}/{name}"), "created a new CA"),
@@ -169,7 +170,11 @@ impl CaSync {
             let leads = *role.borrow_and_update() == Role::Leading;
             let failure = self.sync(leads).await.err().map(|error| format!("{error:#}"));
             if let Some(error) = failure.as_ref().filter(|error| self.reported.as_ref() != Some(error)) {
-                tracing::error!(secret = ?self.settings.secret, error, "failed to sync the CA Secret; keeping the current CA");
+                tracing::error!(
+                    secret = ?self.settings.secret,
+                    error,
+                    "failed to sync the CA Secret; keeping the current CA"
+                );
             }
             self.reported = failure;
             if let Ok(rotation_state) = self.contents.rotation_state() {

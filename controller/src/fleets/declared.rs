@@ -75,7 +75,8 @@ impl Declared {
         )
     }
 
-    /// Like [`Declared::depends_on`], and also true for a Gateway's own Service, which counts against the limits of its class.
+    /// Like [`Declared::depends_on`], and also true for a Gateway's own Service, which counts against the limits of its
+    /// class.
     pub(crate) fn depends_on_object(object: &ObjectId) -> bool {
         Declared::depends_on(object.kind())
             || object.kind() == ObjectKind::Service && FleetName::is_gateway_workload(&object.key().name)

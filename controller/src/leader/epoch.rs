@@ -17,7 +17,8 @@ use crate::atomic_file::replace;
 pub enum EpochError {
     /// The file does not contain a number.
     #[error(
-        "{path} does not contain a number; write the highest epoch that any proxy has seen into it, or remove it if no proxy runs"
+        "{path} does not contain a number; write the highest epoch that any proxy has seen into it, or remove it if \
+         no proxy runs"
     )]
     Corrupt {
         /// The file.

@@ -1,8 +1,8 @@
 //! Decides from an object's metadata whether it needs a write.
 //!
-//! Values cannot be compared, because the API server defaults and normalizes them and webhooks change them. Instead, the
-//! digest annotation shows what was applied, and `managedFields` shows whether anyone has changed or removed a field
-//! since: either takes the field from its manager.
+//! Values cannot be compared, because the API server defaults and normalizes them and webhooks change them. Instead,
+//! the digest annotation shows what was applied, and `managedFields` shows whether anyone has changed or removed a
+//! field since: either takes the field from its manager.
 
 use std::sync::Arc;
 

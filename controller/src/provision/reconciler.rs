@@ -203,7 +203,8 @@ impl Context {
             let gateway = &infrastructure.gateway;
             let verb = if fields.is_some() { "apply" } else { "delete" };
             tracing::warn!(%gateway, kind, verb, %error, repeats = true, "failed to write an object of a Gateway");
-            // Pods must not start with a foreign account or CA bundle, and no autoscaler may target a foreign Deployment.
+            // Pods must not start with a foreign account or CA bundle, and no autoscaler may target a foreign
+            // Deployment.
             let is_last = matches!(
                 (kind, &error),
                 ("ConfigMap" | "ServiceAccount", _)

@@ -24,8 +24,8 @@ pub(super) static SLOTS: [Slot; 7] = {
     ]
 };
 
-/// Returns an object's index in [`SLOTS`] and its name without the suffix. A workload name ends with a hash, so it never
-/// has a suffix itself.
+/// Returns an object's index in [`SLOTS`] and its name without the suffix. A workload name ends with a hash, so it
+/// never has a suffix itself.
 pub(super) fn find<'a>(kind: &Kind, name: &'a str) -> Option<(usize, &'a str)> {
     let mut of_kind = SLOTS.iter().enumerate().rev().filter(|(_, slot)| slot.kind == kind);
     of_kind.find_map(|(index, slot)| Some((index, name.strip_suffix(slot.suffix)?)))

@@ -40,7 +40,8 @@ impl Report {
         }
         if self.objects.faults.contains(object) {
             let reason = if self.objects.active.contains_key(object) { FAULT } else { REJECTED };
-            let message = "this object, or one that it refers to, crashed or hung the controller; it is quarantined and \
+            let message = "this object, or one that it refers to, crashed or hung the controller; it is quarantined \
+                 and \
                            not served; edit it to retry, and please report this bug. After repeated crashes, edits and \
                            other objects of this kind in the namespace are quarantined too, and retried after 30 min";
             events.push(Event { kind: EventType::Warning, reason: reason.to_owned(), message: message.to_owned() });

@@ -1,7 +1,8 @@
 //! Completes the conditions of Gateway API objects with what the proxies acknowledged.
 //!
 //! `Programmed` becomes true once all ready proxies serve the listeners. It stays true for that generation unless a
-//! proxy fails to serve them, so that new pods and failover do not reset it. The status on the API server is that memory.
+//! proxy fails to serve them, so that new pods and failover do not reset it. The status on the API server is that
+//! memory.
 
 use serde_json::Value;
 use translate::{Condition, Draft, FleetName, GatewayStatus, ListenerDraft, ObjectId, ParentDraft, Served};

@@ -129,14 +129,23 @@ impl Report {
                 let state = fleet.state_of(agent, now_us);
                 let is_stuck = state != AgentState::Current;
                 if is_stuck && agent.last_health.0 == AgentState::Current {
-let node = agent.node();
-let why = fleet.stuck_reason(agent, now_us);
-                    tracing::warn!(fleet = %fleet_name, agent = name, node, state = state.as_str(), why, "agent is not current");
+                    let node = agent.node();
+                    let why = fleet.stuck_reason(agent, now_us);
+                    tracing::warn!(
+                        fleet = %fleet_name,
+                        agent = name,
+                        node,
+                        state = state.as_str(),
+                        why,
+                        "agent is not current"
+                    );
                 } else if !is_stuck && agent.last_health.0 != state {
                     tracing::info!(fleet = %fleet_name, agent = name, node = agent.node(), "agent is current");
                 }
                 let last_health = (state, fleet.behind_us(agent, now_us).map_or(0, rounded_seconds));
-                let stays = agent.connected || agent.pod.is_some() || now_us.saturating_sub(agent.last_seen_us) < ABSENT_RETENTION_US;
+                let stays = agent.connected
+                    || agent.pod.is_some()
+                    || now_us.saturating_sub(agent.last_seen_us) < ABSENT_RETENTION_US;
                 is_news |= agent.last_health != last_health || !stays;
                 agent.last_health = last_health;
                 stays

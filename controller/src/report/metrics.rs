@@ -49,10 +49,12 @@ impl Gauges {
     fn new(registry: &mut Registry) -> Gauges {
         let new = Count::default;
         Gauges {
-            oldest: registry.series("oldest_unacknowledged_seconds", ["fleet", "lane"], "Age of the oldest publication that a connected agent has not acknowledged; 0 if there is none. Leader only", Gauge::default),
+            oldest: registry.series("oldest_unacknowledged_seconds", ["fleet", "lane"], "Age of the oldest \
+                 publication that a connected agent has not acknowledged; 0 if there is none. Leader only", Gauge::default),
             agents: registry.series("agents", ["fleet", "state"], &format!("Agents by state: `{}`. Leader only", AgentState::ALL.map(AgentState::as_str).join("`, `")), new),
             stuck: registry.series("agent_stuck", ["fleet", "agent", "node", "state"], &format!("1 for an agent that is not current; at most {MAX_NAMED_AGENTS} per fleet. Leader only"), new),
-            leader: registry.add("leader", &[], "1 while this replica is the leader. If the sum over all replicas stays 0, no changes are being pushed", new()),
+            leader: registry.add("leader", &[], "1 while this replica is the leader. If the sum over all replicas \
+                 stays 0, no changes are being pushed", new()),
             generation: registry.series("generation", ["fleet"], "Generation of the desired configuration in its epoch", new),
             epoch: registry.series("epoch", ["fleet"], "Epoch of the desired configuration; each new leader raises it", new),
             resources: registry.series("resources", ["fleet"], "Resources of the desired configuration", new),
@@ -61,7 +63,8 @@ impl Gauges {
             findings: registry.series("findings", ["reason"], "Current findings on objects and files", new),
             refused: registry.series("object_refused", ["object_kind", "object_namespace", "object_name"], &format!("1 for an object that the controller refuses to serve; at most {MAX_REFUSED_PER_NAMESPACE} per namespace and {MAX_REFUSED} in all"), new),
             paused: registry.add("updates_paused", &[], "1 while the mass-deletion guard has paused updates", new()),
-            certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for each fleet, by state: `valid`, `expiring`, `expired`", new),
+            certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for \
+                 each fleet, by state: `valid`, `expiring`, `expired`", new),
             certificate_expiries: registry.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("Unix time at which a served certificate expires, for the {MAX_EXPIRY_SERIES} that expire next and the {MAX_EXPIRY_SERIES} that expired last"), Gauge::default),
         }
     }

@@ -1,11 +1,13 @@
 //! Combines translation findings with the agents' ACKs and NACKs to report what is live.
 //!
-//! [`Report`] has one part for each task that writes it: `objects`, `proxies`, `certificates`, `acme`, `provisioning` and
-//! `status_targets`. They share one lock, [`SharedReport`], because a status must describe all of them at one moment.
+//! [`Report`] has one part for each task that writes it: `objects`, `proxies`, `certificates`, `acme`, `provisioning`
+//! and `status_targets`. They share one lock, [`SharedReport`], because a status must describe all of them at one
+//! moment.
 //! [`StatusView`] is the handle for readers. `rejections` records why a push was rejected, `health` rates agents and
 //! `liveness` rates objects. `gateway_status` turns that into the conditions of the Gateway API.
 
 pub(crate) mod acme;
+mod agent_events;
 mod agents;
 pub(crate) mod certificates;
 mod document;
@@ -42,12 +44,11 @@ use translate::{Change, ClusterState, Delta, FleetName, ObjectId, ObjectKind, Se
 use acme::AcmeHosts;
 pub use agents::{Agent, AgentEvent, ExpectedPods, ProxyPod, Rejection};
 pub use objects::ObjectReport;
-pub use proxies::{FleetReport, ProxyReport};
+pub use proxies::{FleetReport, ProxyReport, WorkloadPods};
 pub use shared::SharedReport;
 use status_targets::StatusTargets;
 use tracked::Tracked;
 pub use view::StatusView;
-pub use workload_pods::WorkloadPods;
 
 /// The result of publishing the CA bundle's ConfigMap, by namespace.
 pub(crate) type CaBundleStatus = BTreeMap<String, Result<(), String>>;
@@ -202,7 +203,8 @@ impl Report {
         redrafted
     }
 
-    /// Records that the drafts in `delta` are new with the latest generation, and that those of `objects` were replaced.
+    /// Records that the drafts in `delta` are new with the latest generation, and that those of `objects` were
+    /// replaced.
     pub fn redrafted(&mut self, delta: &Delta, objects: Vec<ObjectId>) {
         // `translated` has announced the change.
         let fleets = &mut self.proxies.edit_silently().fleets;

@@ -8,8 +8,6 @@ use super::{FleetReport, Report};
 
 /// Larger batches of objects are logged as a count.
 pub(super) const MAX_LOGGED_OBJECTS: usize = 20;
-/// The number of generations kept in a fleet's history.
-pub(super) const GENERATIONS: usize = 1024;
 
 /// Returns whether the object's owner has something to fix.
 pub(super) fn has_warning(draft: &Draft) -> bool {

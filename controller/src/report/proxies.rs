@@ -5,11 +5,17 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use config::{ObjectRef, ResourceId};
 use translate::{FleetName, ObjectId};
 
-use super::agents::{self, Agent};
+use super::agents::{self, Agent, ExpectedPods};
 use super::lag_history::LagHistory;
+use super::root_history;
 use super::version_times::VersionTimes;
-use super::workload_pods::WorkloadPods;
-use super::{object_log, root_history};
+use crate::fleets::declared::Workload;
+
+/// The number of generations kept in a fleet's history.
+const GENERATIONS: usize = 1024;
+
+/// The workload and running pods of each fleet, except fleets whose pods have not been listed yet.
+pub type WorkloadPods = BTreeMap<FleetName, (Option<Workload>, ExpectedPods)>;
 
 /// The part of the report that the sessions and the pod watches write.
 #[derive(Clone, Debug, Default)]
@@ -43,9 +49,9 @@ pub struct FleetReport {
     /// The objects changed by each generation that some agent has not applied yet.
     pub(super) waiting: BTreeMap<u64, PendingGeneration>,
     /// When the generations of this epoch were published.
-    pub(super) generations: VersionTimes<{ object_log::GENERATIONS }>,
+    pub(super) generations: VersionTimes<GENERATIONS>,
     /// When the member versions were published.
-    pub(super) member_versions: VersionTimes<{ object_log::GENERATIONS }>,
+    pub(super) member_versions: VersionTimes<GENERATIONS>,
     /// The generation in which each object's draft last changed. Its resources may not show this: it can lose one, or
     /// win a path because another object was deleted.
     pub(super) redrafted: HashMap<ObjectId, u64>,
@@ -78,8 +84,8 @@ impl ProxyReport {
         self.fleets.values().any(|fleet| !fleet.applied_counts.is_empty())
     }
 
-    /// If the last connected agent was lost and is still expected, returns whether it timed out, which suggests a network
-    /// partition. An agent whose fleet or pod is gone is not expected.
+    /// If the last connected agent was lost and is still expected, returns whether it timed out, which suggests a
+    /// network partition. An agent whose fleet or pod is gone is not expected.
     pub fn last_agent_timed_out(&self) -> Option<bool> {
         let (fleet, agent, timed_out) = self.last_lost.as_ref()?;
         self.fleets.get(fleet)?.agents.contains_key(agent).then_some(*timed_out)
@@ -125,7 +131,7 @@ impl ProxyReport {
         fleet.member_version = published.member_version;
         if grew && !objects.is_empty() {
             fleet.waiting.insert(published.version.generation, PendingGeneration { published_at_us: now_us, objects });
-            while fleet.waiting.len() > object_log::GENERATIONS {
+            while fleet.waiting.len() > GENERATIONS {
                 fleet.waiting.pop_first();
             }
         }

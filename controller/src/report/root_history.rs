@@ -13,7 +13,8 @@ use translate::ObjectId;
 /// The number of roots kept per fleet. It exceeds an agent's list, because changes continue during a failover.
 const KEPT_ROOTS: usize = 256;
 
-/// The roots that this replica has published for a fleet, as leader or follower. They are numbered from 1 across epochs.
+/// The roots that this replica has published for a fleet, as leader or follower. They are numbered from 1 across
+/// epochs.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RootHistory {
     /// Newest first.

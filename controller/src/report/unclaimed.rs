@@ -39,7 +39,12 @@ impl Report {
             _ => return None,
         };
         // In a manifest directory, a route or policy has a draft even without a parent.
-        let is_orphan = |it: &GatewayDraft| matches!(&it.status, GatewayStatus::Route(parents) | GatewayStatus::Policy(parents) if parents.is_empty());
+        let is_orphan = |it: &GatewayDraft| {
+            matches!(
+                &it.status,
+                GatewayStatus::Route(parents) | GatewayStatus::Policy(parents) if parents.is_empty()
+            )
+        };
         if self.objects.drafts.get(id).is_some_and(|draft| !draft.gateway.as_deref().is_some_and(is_orphan)) {
             return None;
         }

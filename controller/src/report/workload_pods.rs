@@ -1,15 +1,10 @@
 //! Tracks whether the controller knows which proxies a fleet has. Until it does, the connected agents may be only some.
 
-use std::collections::BTreeMap;
-
 use translate::FleetName;
 
-use super::{ExpectedPods, Report};
+use super::{Report, WorkloadPods};
 use crate::fleets::Fleets;
-use crate::fleets::declared::{Declaration, Workload};
-
-/// The workload and running pods of each fleet, except fleets whose pods have not been listed yet.
-pub type WorkloadPods = BTreeMap<FleetName, (Option<Workload>, ExpectedPods)>;
+use crate::fleets::declared::Declaration;
 
 impl Report {
     /// Replaces the expected pods of all fleets. The first call declares that pods are watched.

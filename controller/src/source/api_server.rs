@@ -56,9 +56,16 @@ impl ApiServer {
         }
         let config = Config::from_kubeconfig(&options).await;
         match &self.context {
-            Some(context) => config.with_context(|| format!("failed to load --context {context} from KUBECONFIG or ~/.kube/config")),
-            None => config
-                .context("no API server is configured: pass --kubeconfig, set KUBECONFIG, or run in a pod with a service account"),
+            Some(context) => config.with_context(|| {
+                format!(
+                    "failed to load --context {context} from KUBECONFIG or \
+                 ~/.kube/config"
+                )
+            }),
+            None => config.context(
+                "no API server is configured: pass --kubeconfig, set KUBECONFIG, or run in a pod with a \
+                     service account",
+            ),
         }
     }
 }

@@ -95,7 +95,8 @@ impl Source {
         }
     }
 
-    /// Loads the data that translation has begun to use, and drops what it no longer uses. Returns any immediate result.
+    /// Loads the data that translation has begun to use, and drops what it no longer uses. Returns any immediate
+    /// result.
     ///
     /// See [`Engine::take_changed_references`] for `references`.
     pub fn review_data(

@@ -117,7 +117,8 @@ impl Retention {
         reloads
     }
 
-    /// Returns whether data that the first translation lacked is still being read. Agents must not get that translation.
+    /// Returns whether data that the first translation lacked is still being read. Agents must not get that
+    /// translation.
     pub(super) fn is_loading(&self) -> bool {
         self.0.lock().awaited.as_ref().is_some_and(|awaited| !awaited.is_empty())
     }

@@ -38,7 +38,8 @@ const FLEETS: Limits = Limits {
     each: Rate { burst: 1, every_us: SECOND },
     longest_retry_us: 10 * SECOND,
 };
-/// GatewayClasses, Gateways and ListenerSets have their own queue, so that `attachedRoutes` does not wait behind routes.
+/// GatewayClasses, Gateways and ListenerSets have their own queue, so that `attachedRoutes` does not wait behind
+/// routes.
 const PARENTS: Limits = Limits { all: Rate::per_second(100), each: Rate::per_second(4), longest_retry_us: 10 * SECOND };
 /// The limit for any other object, applied separately to its status and its Events.
 const EACH: Rate = Rate { burst: 5, every_us: 10 * SECOND };

@@ -97,7 +97,8 @@ impl Plan {
         changed
     }
 
-    /// Refreshes each `lastConfirmedTime` that is due. The stored time is not consulted, because an older CRD prunes it.
+    /// Refreshes each `lastConfirmedTime` that is due. The stored time is not consulted, because an older CRD prunes
+    /// it.
     pub(super) fn confirm_fleets(&mut self, time: Timestamp) {
         // The clock can also be set back.
         let is_recent = |last: Timestamp| (time.as_second() - last.as_second()).abs() < status::CONFIRM_INTERVAL_S;

@@ -20,7 +20,8 @@ use crate::leader::election::Term;
 /// How often a follower checks whether it leads. After an install, nothing is checked until the first write.
 const FOLLOWER_INTERVAL: Duration = Duration::from_secs(1);
 
-/// As leader, keeps `bundle` in the `caBundle` of the configuration `name`, and the token of `ca` in its `service.path`.
+/// As leader, keeps `bundle` in the `caBundle` of the configuration `name`, and the token of `ca` in its
+/// `service.path`.
 /// Never returns.
 pub(crate) async fn publish(
     client: Client,
@@ -73,7 +74,8 @@ async fn write(
     if webhooks.is_empty() || !term.holds() {
         return Ok(());
     }
-    // The patch takes ownership only of the fields that it changes, so it never conflicts with the tool that applies the chart.
+    // The patch takes ownership only of the fields that it changes, so it never conflicts with the tool that applies
+    // the chart.
     let patch = json!({ "metadata": { "resourceVersion": found.metadata.resource_version }, "webhooks": webhooks });
     let by = PatchParams { field_manager: Some("scalws-controller".to_owned()), ..PatchParams::default() };
     with_timeout(api.patch(name, &by, &Patch::Strategic(patch))).await.context("patch failed")?;

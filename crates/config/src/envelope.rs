@@ -36,8 +36,8 @@ pub struct Claims {
     /// With `exclusive`, further namespaces that requests may fall through to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trusted: Vec<String>,
-    /// Whether the matches are for gRPC. Such a fragment is tried before the others of its hostname for a gRPC call, and
-    /// after them for any other request.
+    /// Whether the matches are for gRPC. Such a fragment is tried before the others of its hostname for a gRPC call,
+    /// and after them for any other request.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub grpc: bool,
     /// The matches, in the same order as the body's actions.

@@ -81,7 +81,10 @@ impl Directory {
         let watcher = match Watcher::new(root) {
             Ok(watcher) => Some(watcher),
             Err(error) => {
-                tracing::warn!(%error, "failed to initialize inotify (see fs.inotify.max_user_instances); polling every second");
+                tracing::warn!(
+                    %error,
+                    "failed to initialize inotify (see fs.inotify.max_user_instances); polling every second"
+                );
                 None
             }
         };
@@ -234,7 +237,10 @@ impl Directory {
         let walk = self.walk(Path::new(""));
         if walk.missing != self.missing {
             if walk.missing {
-                tracing::warn!(directory = %display_path(&self.root), "manifest directory is missing; keeping the current objects")
+                tracing::warn!(
+                    directory = %display_path(&self.root),
+                    "manifest directory is missing; keeping the current objects"
+                )
             } else {
                 tracing::info!(directory = %display_path(&self.root), "manifest directory is available again")
             }
@@ -295,7 +301,10 @@ impl Directory {
             }
         });
         if let Some(error) = failed {
-            tracing::warn!(%error, "failed to watch a directory (see fs.inotify.max_user_watches); polling every second");
+            tracing::warn!(
+                %error,
+                "failed to watch a directory (see fs.inotify.max_user_watches); polling every second"
+            );
             self.watcher = None;
             self.next_rescan = Some(Instant::now() + FALLBACK_POLL);
         }

@@ -12,12 +12,13 @@ const MAX_NODES_PER_BYTE: usize = 100;
 /// Nodes and scalar bytes per byte of text that are allowed however large the file is.
 const MIN_PER_BYTE: usize = 4;
 
-/// Parses the objects in `text`, which is part of a file of `file_len` bytes. Like `kubectl apply`, skips empty documents
-/// and flattens lists.
+/// Parses the objects in `text`, which is part of a file of `file_len` bytes. Like `kubectl apply`, skips empty
+/// documents and flattens lists.
 ///
 /// # Errors
-/// Fails on invalid YAML, a duplicate key, more than [`MAX_FILE_OBJECTS`] objects, or if aliases expand `text` beyond its
-/// share of the file's limits. Shares are proportional to length, so an alias bomb cannot spend that of another document.
+/// Fails on invalid YAML, a duplicate key, more than [`MAX_FILE_OBJECTS`] objects, or if aliases expand `text` beyond
+/// its share of the file's limits. Shares are proportional to length, so an alias bomb cannot spend that of another
+/// document.
 pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
     let documents = parse(text, file_len)?;
     let mut out = Vec::with_capacity(documents.len());

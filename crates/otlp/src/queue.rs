@@ -18,7 +18,8 @@ const BACKOFF: Duration = Duration::from_secs(1);
 pub struct Queue(mpsc::Sender<SpanData>);
 
 impl Queue {
-    /// Spawns the export task on the current Tokio runtime. It calls `failed` with the size of each batch that it drops.
+    /// Spawns the export task on the current Tokio runtime. It calls `failed` with the size of each batch that it
+    /// drops.
     pub fn spawn(settings: Settings, failed: impl Fn(usize) + Send + 'static) -> Queue {
         let (sender, mut receiver) = mpsc::channel(settings.queue_size);
         let size = settings.batch_size;

@@ -182,7 +182,8 @@ struct Leaf<K, V> {
 
 /// A Merkle tree with 256 buckets. Changed buckets and the root are rehashed lazily.
 ///
-/// Buckets are sorted vectors, which use about half the memory of B-trees. Each leaf has a value `V` that is not hashed:
+/// Buckets are sorted vectors, which use about half the memory of B-trees. Each leaf has a value `V` that is not
+/// hashed:
 /// the location of its body, or the body itself.
 #[derive(Clone, Debug)]
 pub struct Buckets<K, V = Place> {

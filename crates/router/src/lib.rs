@@ -29,8 +29,8 @@ pub use canary::{CanaryDecision, CanaryRule};
 pub use config::{Captures, MatchBudget, OverBudget, PathError, normalize};
 pub use forwarded::{Hop, TrustedProxies};
 pub use handling::{
-    Check, CheckedRequest, Environment, HostSettings, IncomingRequest, MatchedRoute, Pending, Policy, RouteChecks,
-    RuleResponse, Verdict, find_route,
+    Check, CheckedRequest, EarlyResponse, Environment, HostSettings, IncomingRequest, MatchedRoute, Pending, Policy,
+    RouteChecks, RuleResponse, find_route,
 };
 pub use networks::Networks;
 pub use rewrite::{upstream_host, upstream_target};

@@ -6,8 +6,8 @@ use config::{PathError, PathRewrite, Template, normalize};
 
 use crate::{AuthorityError, RequestInfo, authority};
 
-/// Returns the upstream `Host`, or `None` to keep the client's. That of the share comes first, then the route's template
-/// unless it expands to nothing, and then the route's fixed value.
+/// Returns the upstream `Host`, or `None` to keep the client's. That of the share comes first, then the route's
+/// template unless it expands to nothing, and then the route's fixed value.
 ///
 /// # Errors
 /// Fails if the template does not expand to a valid host.

@@ -1,8 +1,8 @@
 //! Expands templates with the attributes of a routed request.
 //!
-//! A variable takes one step of the request's budget for each byte that it searches or yields. Without that, templates that
-//! repeat a variable could expand one request to gigabytes. Once the budget is spent, variables are empty, so **callers must
-//! check the budget before they use a result**.
+//! A variable takes one step of the request's budget for each byte that it searches or yields. Without that, templates
+//! that repeat a variable could expand one request to gigabytes. Once the budget is spent, variables are empty, so
+//! **callers must check the budget before they use a result**.
 
 use std::borrow::Cow;
 use std::net::IpAddr;

@@ -213,8 +213,8 @@ impl ControlPlane {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Builds the Containerfile with the test build and loads the images on every node. They are tagged with the chart's
-    /// `appVersion` and with `extra_tags`.
+    /// Builds the Containerfile with the test build and loads the images on every node. They are tagged with the
+    /// chart's `appVersion` and with `extra_tags`.
     pub fn images(&self, extra_tags: &[&str]) -> Result<()> {
         let mut make = prerequisites::xtask(&["cluster", "images"])?;
         make.arg("--state").arg(self.state.path()).args(extra_tags.iter().flat_map(|tag| ["--tag", tag]));

@@ -295,8 +295,8 @@ impl Installation {
             );
             Ok(())
         })?;
-        // An unanswered SYN keeps its conntrack entry for two minutes, which would send a later connection from the same
-        // port to the lost pod. The exit code is 1 if there is no such entry.
+        // An unanswered SYN keeps its conntrack entry for two minutes, which would send a later connection from the
+        // same port to the lost pod. The exit code is 1 if there is no such entry.
         Command::new("conntrack")
             .args(["--delete", "--proto=tcp", "--state=SYN_SENT"])
             .output()

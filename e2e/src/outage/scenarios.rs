@@ -232,8 +232,8 @@ fn hostile_neighbor(installation: &Installation) -> Result<Outcome> {
     let victim = backend.address;
     let objects = hostile::objects(&Addresses { fleet: installation.service, victim, silent: silent.local_addr()? });
     let before = processes(installation)?;
-    // The floods saturate an unoptimized build, so `bench overload` measures the latency. A proxy that is full closes idle
-    // connections, which can race with a request, so each request has its own.
+    // The floods saturate an unoptimized build, so `bench overload` measures the latency. A proxy that is full closes
+    // idle connections, which can race with a request, so each request has its own.
     let quiet = plan("web", proxies.iter().map(|proxy| proxy.address));
     let traffic = Traffic::start(Plan { kept: 0, limit: Duration::from_secs(30), ..quiet })?;
 

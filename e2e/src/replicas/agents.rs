@@ -53,8 +53,8 @@ impl AgentGroup {
         AgentGroup::spawn(runtime, controllers, ca_file, tokens, SwarmAgent::new)
     }
 
-    /// Like [`AgentGroup::start`], but waits until all agents are current with `sets` member sets. Only one downloads the
-    /// configuration, which they share until it changes, so that many agents with many routes fit on one machine.
+    /// Like [`AgentGroup::start`], but waits until all agents are current with `sets` member sets. Only one downloads
+    /// the configuration, which they share until it changes, so that many agents with many routes fit on one machine.
     /// Agents after the first `decoding_agents` look up member updates in a shared cache.
     pub fn start_current(
         runtime: &Handle,

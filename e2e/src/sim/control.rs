@@ -41,7 +41,9 @@ pub(crate) struct Control {
 impl Control {
     pub(crate) fn new(now: u64, rng: &mut Rng, objects: &Objects) -> Control {
         let mut saved = SavedCounts::new();
-        objects.keys().for_each(|reference| *saved.entry(reference.kind.clone()).or_default() += 1);
+        for reference in objects.keys() {
+            *saved.entry(reference.kind.clone()).or_default() += 1;
+        }
         let count = if rng.one_in(3) { 3 } else { 2 };
         let pod = |_| Pod { clock: Clock::new(now), saved: saved.clone(), process: None, starts_at: now, cut_until: 0 };
         Control {

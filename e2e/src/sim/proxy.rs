@@ -149,7 +149,9 @@ fn read(key: &Key, body: &Bytes) -> Reading {
         }
         State::Live(Body::Host(host)) => {
             if let Some(config::HostTls::Terminate { certificates, .. }) = host.tls {
-                certificates.iter().for_each(|certificate| name(Kind::Certificate, certificate.to_name()));
+                for certificate in certificates.iter() {
+                    name(Kind::Certificate, certificate.to_name());
+                }
             }
         }
         State::Live(Body::Pool(pool)) => {

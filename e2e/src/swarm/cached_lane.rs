@@ -2,7 +2,8 @@
 //!
 //! Real agents decode updates on their own machines. For one thread, decoding 500 updates per second for each of 1,000
 //! agents is more work than the controller's. Here an agent still checks every sequence number and member root, tracks
-//! the state of every set and sends the same ACKs. But each distinct update is decoded only once. Epochs are not checked.
+//! the state of every set and sends the same ACKs. But each distinct update is decoded only once. Epochs are not
+//! checked.
 
 use std::sync::{Arc, LazyLock};
 

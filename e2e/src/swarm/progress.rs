@@ -173,7 +173,9 @@ impl Progress {
             }
             if let Some(staleness) = &mut state.staleness {
                 let at = Instant::now();
-                changed.iter().for_each(|(was, now)| staleness.sample(*was, *now, at));
+                for (was, now) in changed.iter() {
+                    staleness.sample(*was, *now, at);
+                }
             }
             if grew {
                 state.reached_at = Some(Instant::now());

@@ -1,4 +1,5 @@
-//! These tests run the benchmarks that need an API server with small sizes. Each fails if what it measures does not happen.
+//! These tests run the benchmarks that need an API server with small sizes. Each fails if what it measures does not
+//! happen.
 
 mod nightly {
     use std::process::Command;

@@ -169,7 +169,8 @@ struct Written {
 }
 
 impl Written {
-    /// Files may be written below `known` only, and private keys only to private files in `keys/` or `ca/ca.key` below `private`.
+    /// Files may be written below `known` only, and private keys only to private files in `keys/` or `ca/ca.key` below
+    /// `private`.
     fn read(trace: Trace, known: &[&Path], private: &Path, keys: &[String]) -> Result<Written> {
         let mut written = Written::default();
         for (path, act) in trace.end()? {

@@ -20,7 +20,8 @@ pub(super) const ECHO_IMAGES: [&str; 2] = [
     "registry.k8s.io/gateway-api/conformance/echo-basic:v0.2.0",
 ];
 
-/// The path, package, `go` arguments and environment of each binary. The backend runs in an empty image, so it is static.
+/// The path, package, `go` arguments and environment of each binary. The backend runs in an empty image, so it is
+/// static.
 type Program = (&'static str, &'static str, &'static [&'static str], Option<(&'static str, &'static str)>);
 const PROGRAMS: [Program; 2] = [
     (SUITE, ".", &["test", "-c"], None),

@@ -66,7 +66,8 @@ fn parse_tree(tree: &str) -> Result<Crates> {
     Ok(crates)
 }
 
-/// Returns the license and notice files of the third-party crates as one text, in which each distinct file appears once.
+/// Returns the license and notice files of the third-party crates as one text, in which each distinct file appears
+/// once.
 pub(super) fn licenses(crates: &Crates) -> Result<String> {
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(std::env::home_dir()?.join(".cargo")));
     let registries = files::list(&home.context("set CARGO_HOME")?.join("registry/src"))?;

@@ -53,7 +53,8 @@ impl ConfigLane {
         out.push(Effect::Compact(self.begin_replacement()));
     }
 
-    /// Returns the accepted state as a journal with a new ID, and stops writing until [`ConfigLane::replaced`] is called.
+    /// Returns the accepted state as a journal with a new ID, and stops writing until [`ConfigLane::replaced`] is
+    /// called.
     pub(super) fn begin_replacement(&mut self) -> Lines {
         self.journals += 1;
         let journal: Arc<str> = format!("{}-{}", self.boot_id, self.journals).into();

@@ -107,7 +107,13 @@ impl Lease {
         let text = self.last.as_ref().and_then(|lease| lease.annotations().get(EPOCH));
         let text = text.filter(|text| text.parse::<u64>().is_err()).cloned();
         if text.is_some() && text != self.invalid_epoch {
-            tracing::error!(lease = ?self, epoch = text, annotation = EPOCH, repeats = true, "ignoring a non-numeric epoch on the Lease");
+            tracing::error!(
+                lease = ?self,
+                epoch = text,
+                annotation = EPOCH,
+                repeats = true,
+                "ignoring a non-numeric epoch on the Lease"
+            );
         }
         self.invalid_epoch = text;
     }

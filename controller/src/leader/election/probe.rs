@@ -37,7 +37,8 @@ pub struct Prober {
 }
 
 impl Prober {
-    /// Creates a prober for replicas that all have their metrics listener on `port`. Without one, there is never evidence.
+    /// Creates a prober for replicas that all have their metrics listener on `port`. Without one, there is never
+    /// evidence.
     pub fn new(settings: Settings, port: Option<u16>) -> Prober {
         Prober { settings, port, holder: None, probing: None }
     }

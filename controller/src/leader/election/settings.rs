@@ -35,8 +35,8 @@ pub enum SettingsError {
 }
 
 impl Settings {
-    /// Creates settings from the lease duration, renew deadline and retry period. The silence timeout is long enough for
-    /// a renewal to be seen: one and a half retry periods, at least 3 s and at most the lease duration.
+    /// Creates settings from the lease duration, renew deadline and retry period. The silence timeout is long enough
+    /// for a renewal to be seen: one and a half retry periods, at least 3 s and at most the lease duration.
     pub fn new(identity: String, address: String, [lease_ms, renew_deadline_ms, retry_ms]: [u64; 3]) -> Settings {
         let silence_ms = retry_ms.saturating_add(retry_ms / 2).max(MIN_SILENCE_MS).min(lease_ms);
         Settings { identity, address, lease_ms, renew_deadline_ms, retry_ms, silence_ms }

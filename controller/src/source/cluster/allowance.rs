@@ -96,7 +96,8 @@ impl Allowance {
         Ok(())
     }
 
-    /// Accounts for an object of the first list, and returns the newest objects that no longer fit, which may include it.
+    /// Accounts for an object of the first list, and returns the newest objects that no longer fit, which may include
+    /// it.
     ///
     /// A list is sorted by name. Without this, new objects could displace those that were served before a restart.
     pub(super) fn admit_by_age(
@@ -178,7 +179,8 @@ impl Account {
         }
         self.refused.insert(key.clone(), bytes);
         Refusal::Reported(format!(
-            "it takes {} KiB in the controller, and the objects of this kind in namespace {} have less than that left of \
+            "it takes {} KiB in the controller, and the objects of this kind in namespace {} have less than that left \
+             of \
              their {} MiB; remove or shrink some, or raise the memory limit of the controller",
             bytes.div_ceil(1 << 10),
             key.namespace,

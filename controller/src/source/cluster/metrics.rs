@@ -73,14 +73,18 @@ impl WatchMetrics {
     /// Registers the metrics.
     pub fn new(registry: &mut Registry) -> WatchMetrics {
         WatchMetrics {
-            watches: registry.add("watches", &["kind", "state"], "API server watches: `listing`, `watching`, `waiting` (backing off after a failure) or `absent` (the kind is not served)", Family::default()),
+            watches: registry.add("watches", &["kind", "state"], "API server watches: `listing`, `watching`, \
+                 `waiting` (backing off after a failure) or `absent` (the kind is not served)", Family::default()),
             objects: registry.add("watch_objects", &["kind"], "Cached objects, including those that failed to parse", Family::default()),
             lists: registry.add("watch_lists", &["kind"], "Completed lists; more than one per watch indicates a relist", Family::default()),
-            comparisons: registry.add("watch_comparisons", &["kind"], "Cache verifications against the API server that found no difference", Family::default()),
-            restarts: registry.add("watch_restarts", &["kind", "reason"], "Terminated watches and lists: `ended` (normally), `expired` (410), `forbidden` (403), `not_served` (404), \
+            comparisons: registry.add("watch_comparisons", &["kind"], "Cache verifications against the API server \
+                 that found no difference", Family::default()),
+            restarts: registry.add("watch_restarts", &["kind", "reason"], "Terminated watches and lists: `ended` \
+                 (normally), `expired` (410), `forbidden` (403), `not_served` (404), \
                  `busy` (429), `refused` (any other status), `unreachable`, `broken` (aborted or malformed), `silent` (timed out), `differs` \
                  (verification found a missed event)", Family::default()),
-            silence: registry.add("watch_silence_seconds", &["kind"], "Longest time since a watch of this kind received data", Family::default()),
+            silence: registry.add("watch_silence_seconds", &["kind"], "Longest time since a watch of this kind \
+                 received data", Family::default()),
         }
     }
 

@@ -29,7 +29,8 @@ struct Watch {
 }
 
 impl Watch {
-    /// Policies are never withdrawn, because the mass-deletion guard may keep the routes and Services that they protect.
+    /// Policies are never withdrawn, because the mass-deletion guard may keep the routes and Services that they
+    /// protect.
     fn is_policy(&self) -> bool {
         PolicyGate::is_policy(self.kind)
     }

@@ -96,8 +96,8 @@ impl PolicyWatch {
         }
     }
 
-    /// Publishes the state of `kind`, whose outputs must have been sent, and starts a requested check. Routes do not wait
-    /// for an excluded namespace, whose Services are withdrawn.
+    /// Publishes the state of `kind`, whose outputs must have been sent, and starts a requested check. Routes do not
+    /// wait for an excluded namespace, whose Services are withdrawn.
     pub(super) fn update(&mut self, kind: &mut KindWatch, moment: Moment, is_excluded: bool) {
         let known = match kind.state() {
             _ if is_excluded => Policies::Watched,

@@ -63,7 +63,13 @@ impl<T: Decode> Reloader<T> {
                     return item;
                 }
                 Received::Failed(error) => {
-                    tracing::warn!(kind = scope.kind.name, object = %key, %error, repeats = true, "failed to read an object again; retrying");
+                    tracing::warn!(
+                        kind = scope.kind.name,
+                        object = %key,
+                        %error,
+                        repeats = true,
+                        "failed to read an object again; retrying"
+                    );
                     self.queue.insert(key);
                     self.not_before = Instant::now() + RETRY_DELAY;
                 }

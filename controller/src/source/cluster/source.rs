@@ -32,8 +32,8 @@ use crate::source::retention::Retention;
 use crate::source::{Batch, Listing};
 use crate::tasks::Tasks;
 
-/// Watches block when this many updates or bytes are queued. A watch is shared by all namespaces, so the limits are above
-/// what an API server sends during a step of the pipeline.
+/// Watches block when this many updates or bytes are queued. A watch is shared by all namespaces, so the limits are
+/// above what an API server sends during a step of the pipeline.
 const QUEUE_CAPACITY: usize = 4_096;
 const QUEUE_BYTES: u32 = 32 << 20;
 /// The finding reason for objects that fail to parse.

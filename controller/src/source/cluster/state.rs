@@ -112,7 +112,8 @@ impl WatchStates {
         Some(format!("namespace {namespace} is not served; {EXCLUSION_FIX}: {why}"))
     }
 
-    /// Returns one line, with the cause, for each watch that is failing or has not listed, except in excluded namespaces.
+    /// Returns one line, with the cause, for each watch that is failing or has not listed, except in excluded
+    /// namespaces.
     pub fn failures(&self) -> String {
         let mut text = String::new();
         let excluded = self.excluded.lock().clone();

@@ -33,8 +33,8 @@ pub struct Timing {
 }
 
 impl Timing {
-    /// `watch_s` for the kinds that decide which agents are authorized. A dead connection shows only when a watch fails to end on time,
-    /// and a revoked agent must lose its stream within 10 s (decisions 0043 and 0044).
+    /// `watch_s` for the kinds that decide which agents are authorized. A dead connection shows only when a watch fails
+    /// to end on time, and a revoked agent must lose its stream within 10 s (decisions 0043 and 0044).
     pub const SHORT_WATCH_S: u32 = 5;
 }
 

@@ -44,7 +44,8 @@ pub struct HostOptions {
 pub enum HostTls {
     /// Terminates TLS and routes HTTP requests.
     Terminate {
-        /// The first live certificate that the client supports is served, preferably one that covers the SNI. If empty, `fallback` applies.
+        /// The first live certificate that the client supports is served, preferably one that covers the SNI. If empty,
+        /// `fallback` applies.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         certificates: Vec<CertificateName>,
         /// The behavior when no certificate is live.

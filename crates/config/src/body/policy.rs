@@ -210,7 +210,8 @@ pub struct Jwt {
     pub audiences: Vec<String>,
     /// The public keys.
     pub keys: Jwks,
-    /// Claims, each with the lowercase header that carries it to the backend. Client headers with these names are removed.
+    /// Claims, each with the lowercase header that carries it to the backend. Client headers with these names are
+    /// removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claim_headers: Vec<(String, String)>,
 }

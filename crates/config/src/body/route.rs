@@ -82,8 +82,8 @@ pub enum Action {
     /// Returns this status, with its reason phrase as the body.
     Respond(u16),
     /// Forwards a TCP stream or UDP flow to one of these shares, whatever the protocol of its pool. A `status` share
-    /// refuses it, as does a list without any weight. Of the route's other fields, only the address lists of `policies` and
-    /// `recording` apply. A policy that requires credentials refuses all clients.
+    /// refuses it, as does a list without any weight. Of the route's other fields, only the address lists of `policies`
+    /// and `recording` apply. A policy that requires credentials refuses all clients.
     Stream(Vec<Share>),
 }
 

@@ -112,7 +112,8 @@ pub struct FileHost {
     /// Whether requests without TLS are redirected to the first `tls` listener.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub redirect_to_https: bool,
-    /// The routes. Exact paths are tried first, then regular expressions in the order of the file, then the longest prefix.
+    /// The routes. Exact paths are tried first, then regular expressions in the order of the file, then the longest
+    /// prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<FileRoute>,
 }

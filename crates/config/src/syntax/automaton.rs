@@ -21,7 +21,8 @@ const UNICODE_LOOK_STEPS: usize = 24;
 const RUN_BYTES_MAX: usize = 64;
 const RUN_BYTES_PER_STEP: usize = 4;
 
-/// The steps that one request has left for all of its regex searches and template variables. A step allocates at most 8 bytes.
+/// The steps that one request has left for all of its regex searches and template variables. A step allocates at most 8
+/// bytes.
 ///
 /// The steps of a search depend only on the regex and the text, so every proxy reaches the same result.
 // Atomic only so that a future can hold a reference. One request is never matched on two threads at once.

@@ -9,8 +9,8 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
 use super::Transport;
 
-/// How many connections may wait to be accepted (the kernel caps it at `net.core.somaxconn`). With the usual 128, a burst
-/// of connections makes the kernel drop SYNs.
+/// How many connections may wait to be accepted (the kernel caps it at `net.core.somaxconn`). With the usual 128, a
+/// burst of connections makes the kernel drop SYNs.
 const BACKLOG: i32 = 4096;
 
 /// Binds `[::]` for IPv4 and IPv6, or `0.0.0.0` if IPv6 is unavailable. Port 0 selects a free port.

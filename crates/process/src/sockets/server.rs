@@ -167,7 +167,11 @@ impl Keeper {
             let mut sockets = keeper.lock();
             if sockets.open.get(&port).is_some_and(|k| k.version == version && !k.pinned) {
                 sockets.open.remove(&port);
-                tracing::info!(transport = %port.transport, port = port.port, "closed an unused port after its grace period");
+                tracing::info!(
+                    transport = %port.transport,
+                    port = port.port,
+                    "closed an unused port after its grace period"
+                );
             }
         });
     }

@@ -170,8 +170,8 @@ impl Builder {
         Builder { base, root, replaced, puts, removes, sent: BTreeMap::new(), secrets: BTreeMap::new() }
     }
 
-    /// Adds a put, or a patch of the `old` body if that is shorter. Includes each secret for which `send` accepts the serial
-    /// of its first reference.
+    /// Adds a put, or a patch of the `old` body if that is shorter. Includes each secret for which `send` accepts the
+    /// serial of its first reference.
     pub(super) fn put(
         &mut self,
         key: &Key,

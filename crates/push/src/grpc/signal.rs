@@ -1,7 +1,7 @@
 //! Notifies a single task through atomic flags and a waker.
 //!
-//! With one flag for each source of work, a task polls only what is ready, and its sources wake each other without going
-//! through the scheduler.
+//! With one flag for each source of work, a task polls only what is ready, and its sources wake each other without
+//! going through the scheduler.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};

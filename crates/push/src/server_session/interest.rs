@@ -12,7 +12,8 @@ pub struct Interest {
 }
 
 impl ServerSession {
-    /// Returns the session's interest. It is valid from when [`ServerSession::poll`] returns `None` until the next step.
+    /// Returns the session's interest. It is valid from when [`ServerSession::poll`] returns `None` until the next
+    /// step.
     pub fn interest(&self) -> Interest {
         match (&self.phase, &self.lanes) {
             (Phase::Live, Some(lanes)) => {

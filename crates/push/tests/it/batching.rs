@@ -266,7 +266,8 @@ fn an_agent_of_protocol_1_gets_one_message_per_set() {
     assert_eq!(old.settle(&mut fleet), (0, 5));
 }
 
-/// Comparing the sets costs time for every set in a differing bucket, which is most of them after a few hundred changes.
+/// Comparing the sets costs time for every set in a differing bucket, which is most of them after a few hundred
+/// changes.
 #[test]
 fn an_agent_with_a_recent_member_root_gets_what_it_missed_without_listing_its_sets() {
     for (missed, is_recent) in [(0, true), (1, true), (500, true), (4_093, true), (4_094, false)] {

@@ -7,7 +7,7 @@ use config::{Action, PolicyName, RouteAction, ToHttps};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 
-use super::{Policy, Verdict};
+use super::{EarlyResponse, Policy};
 use crate::subrequest::{self, Subrequest};
 use crate::{Access, RequestInfo, cors, redirect};
 
@@ -107,13 +107,13 @@ impl<P> RouteChecks<P> {
     ///
     /// # Errors
     /// The error is the response.
-    pub fn run(&self, check: Check, request: &CheckedRequest<'_>) -> Result<Option<Pending>, Verdict> {
+    pub fn run(&self, check: Check, request: &CheckedRequest<'_>) -> Result<Option<Pending>, EarlyResponse> {
         let policies = self.policies();
         match check {
             Check::Route => self.check_route(request)?,
             Check::DenyList(at) => {
                 if request.clients().any(|client| policies[at].denies(client)) {
-                    return Err(Verdict::OnDenyList);
+                    return Err(EarlyResponse::OnDenyList);
                 }
             }
             Check::Limits(at) => return Ok(policies[at].has_limits().then_some(Pending::Limits(at))),
@@ -124,23 +124,23 @@ impl<P> RouteChecks<P> {
         Ok(None)
     }
 
-    fn check_route(&self, request: &CheckedRequest<'_>) -> Result<(), Verdict> {
+    fn check_route(&self, request: &CheckedRequest<'_>) -> Result<(), EarlyResponse> {
         if request.subrequests.len() > subrequest::DEPTH_MAX {
-            return Err(Verdict::Loop);
+            return Err(EarlyResponse::Loop);
         }
         // Redirect before authenticating, so that passwords are never requested in plain text.
         if let Some(to) = &self.to_https
             && !request.info.https
         {
             let location = redirect::to_https(request.info, to.port, to.trim_slash);
-            return Err(Verdict::ToHttps { status: to.status, location });
+            return Err(EarlyResponse::ToHttps { status: to.status, location });
         }
         // Forwarded headers do not count: client certificates are verified on this connection.
         if self.tls_only && !request.tls {
-            return Err(Verdict::TlsOnly);
+            return Err(EarlyResponse::TlsOnly);
         }
         if !self.is_live() {
-            return Err(Verdict::PolicyNotLive);
+            return Err(EarlyResponse::PolicyNotLive);
         }
         Ok(())
     }
@@ -150,7 +150,7 @@ impl<P> RouteChecks<P> {
         self.policies().iter().position(|policy| policy.cors().is_some())
     }
 
-    fn check_preflight(&self, request: &CheckedRequest<'_>) -> Result<(), Verdict> {
+    fn check_preflight(&self, request: &CheckedRequest<'_>) -> Result<(), EarlyResponse> {
         let Some(at) = self.cors_policy() else { return Ok(()) };
         let Some(cors) = self.policies()[at].cors() else { return Ok(()) };
         if !cors::is_preflight(cors, request.info.method, request.info.headers) {
@@ -159,12 +159,12 @@ impl<P> RouteChecks<P> {
         let excludes =
             |policy: &Arc<Policy<P>>| !policy.has_alternatives() && policy.allows(request.clients()) == Some(false);
         if cors.gateway_api && self.policies()[..at].iter().any(excludes) {
-            return Err(Verdict::NotOnAllowList);
+            return Err(EarlyResponse::NotOnAllowList);
         }
-        Err(Verdict::Preflight)
+        Err(EarlyResponse::Preflight)
     }
 
-    fn check_rules(&self, at: usize, request: &CheckedRequest<'_>) -> Result<(), Verdict> {
+    fn check_rules(&self, at: usize, request: &CheckedRequest<'_>) -> Result<(), EarlyResponse> {
         let policy = &self.policies()[at];
         if !policy.has_rules() {
             return Ok(());
@@ -174,11 +174,11 @@ impl<P> RouteChecks<P> {
         request.clients().try_for_each(|client| policy.check_rules(&RequestInfo { client, headers, ..*request.info }))
     }
 
-    fn check_access(&self, at: usize, request: &CheckedRequest<'_>) -> Result<Option<Pending>, Verdict> {
+    fn check_access(&self, at: usize, request: &CheckedRequest<'_>) -> Result<Option<Pending>, EarlyResponse> {
         let policy = &self.policies()[at];
         match policy.allows(request.clients()) {
             Some(true) if policy.has_alternatives() => return Ok(None),
-            Some(false) if !policy.has_alternatives() => return Err(Verdict::NotOnAllowList),
+            Some(false) if !policy.has_alternatives() => return Err(EarlyResponse::NotOnAllowList),
             _ => {}
         }
         if !policy.has_authentication() {

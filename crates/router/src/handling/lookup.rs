@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use config::{HostBody, HostOptions, HostTls, MatchBudget};
 use http::HeaderMap;
 
-use super::Verdict;
+use super::EarlyResponse;
 use crate::{Access, Found, Fragment, MatchError, MatchedHost};
 
 /// What [`find_route`] needs to know about the payload of a host.
@@ -37,7 +37,7 @@ impl<F, H: HostSettings> MatchedHost<'_, F, H> {
 /// The steps of [`find_route`] that need state.
 pub trait Environment<F, H> {
     /// A response instead of a route.
-    type Response: From<Verdict>;
+    type Response: From<EarlyResponse>;
 
     /// Responds if the request is for the token of an open ACME challenge. Called only without TLS.
     ///
@@ -83,7 +83,7 @@ pub struct IncomingRequest<'a, 't, F, H> {
 pub struct MatchedRoute<'t, F, H> {
     /// The host of the route.
     pub host: &'t MatchedHost<'t, F, H>,
-    /// The match. If its route is not live, the request gets [`Verdict::RouteNotLive`].
+    /// The match. If its route is not live, the request gets [`EarlyResponse::RouteNotLive`].
     pub found: Found<'t, F>,
     /// The normalized path.
     pub path: String,
@@ -98,31 +98,31 @@ pub fn find_route<'t, F, H: HostSettings, E: Environment<F, H>>(
     environment: &mut E,
 ) -> Result<MatchedRoute<'t, F, H>, E::Response> {
     if request.is_health_check() {
-        return Err(Verdict::HealthCheck.into());
+        return Err(EarlyResponse::HealthCheck.into());
     }
     if !request.tls {
         environment.acme_challenge()?;
     }
     if request.is_misdirected() {
-        return Err(Verdict::OtherListener.into());
+        return Err(EarlyResponse::OtherListener.into());
     }
-    let path = crate::normalize(request.path).map_err(Verdict::from)?.into_owned();
-    let host = request.host.ok_or(Verdict::NoHost)?;
+    let path = crate::normalize(request.path).map_err(EarlyResponse::from)?.into_owned();
+    let host = request.host.ok_or(EarlyResponse::NoHost)?;
     let settings = host.host();
     if settings.is_some_and(|settings| settings.serves_https()) {
         environment.client_certificate(host)?;
     } else if request.tls {
         // This host rejects handshakes or forwards streams, so the connection used another server name.
-        return Err(Verdict::NoHttps.into());
+        return Err(EarlyResponse::NoHttps.into());
     } else if settings.and_then(|settings| settings.options()).is_none() {
-        return Err(Verdict::HostNotLive.into());
+        return Err(EarlyResponse::HostNotLive.into());
     }
     let access = |fragment: &Fragment<F>, claim| environment.access(fragment, claim);
     match host.route_by_access(request.method, &path, request.headers, request.query, request.budget, access) {
         Ok(Some(found)) => Ok(MatchedRoute { host, found, path }),
-        Ok(None) => Err(Verdict::NoRoute.into()),
-        Err(MatchError::Ambiguous) => Err(Verdict::AmbiguousRoute.into()),
-        Err(MatchError::OverBudget(error)) => Err(Verdict::OverBudget(error).into()),
+        Ok(None) => Err(EarlyResponse::NoRoute.into()),
+        Err(MatchError::Ambiguous) => Err(EarlyResponse::AmbiguousRoute.into()),
+        Err(MatchError::OverBudget(error)) => Err(EarlyResponse::OverBudget(error).into()),
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use config::{Cors, PolicyBody, PolicyName, Satisfy};
 
-use super::{RuleResponse, Verdict};
+use super::{EarlyResponse, RuleResponse};
 use crate::{AccessRules, MatchError, Networks, RequestInfo, Rules, paths_to_authorize};
 
 /// A live policy. `P` holds what the caller needs to evaluate its limits and credentials.
@@ -89,8 +89,8 @@ impl<P> Policy<P> {
         !self.has_authentication() && !self.denies(client) && self.allows(std::iter::once(client)) != Some(false)
     }
 
-    /// Returns whether Basic credentials are hidden from later policies of other namespaces. Those of annotations are not,
-    /// because ingress-nginx sends them to the global authentication service.
+    /// Returns whether Basic credentials are hidden from later policies of other namespaces. Those of annotations are
+    /// not, because ingress-nginx sends them to the global authentication service.
     pub(super) fn hides_password(&self) -> bool {
         let Some(suffix) = self.name.variant.strip_prefix(PolicyName::ROUTE_POLICY) else { return false };
         // The variant for `noAuthPaths` has a suffix and no `basic`, but browsers send the password there too.
@@ -98,12 +98,12 @@ impl<P> Policy<P> {
     }
 
     /// Returns the response of the first rule that matches as an error.
-    pub(super) fn check_rules(&self, info: &RequestInfo<'_>) -> Result<(), Verdict> {
+    pub(super) fn check_rules(&self, info: &RequestInfo<'_>) -> Result<(), EarlyResponse> {
         let (Some(rules), Some(body)) = (&self.rules, self.body()) else { return Ok(()) };
         let index = match rules.find(info) {
             Ok(Some(index)) => index,
             Ok(None) => return Ok(()),
-            Err(MatchError::Ambiguous) => return Err(Verdict::AmbiguousRule),
+            Err(MatchError::Ambiguous) => return Err(EarlyResponse::AmbiguousRule),
             Err(MatchError::OverBudget(error)) => return Err(error.into()),
         };
         let rule = &body.rules[index];
@@ -113,19 +113,26 @@ impl<P> Policy<P> {
         let body = rule.body.clone().or_else(|| (rule.status == 205).then(String::new));
         let content_type = rule.content_type.clone().unwrap_or_else(|| "text/plain".to_owned());
         let policy = self.name.to_string();
-        Err(Verdict::Rule(Box::new(RuleResponse { policy, index, status: rule.status, location, body, content_type })))
+        Err(EarlyResponse::Rule(Box::new(RuleResponse {
+            policy,
+            index,
+            status: rule.status,
+            location,
+            body,
+            content_type,
+        })))
     }
 
     /// Checks that the request can be sent to the service of an `ExternalAuth` filter.
-    pub(super) fn check_authorizable(&self, path: &str, body_length: Option<u64>) -> Result<(), Verdict> {
+    pub(super) fn check_authorizable(&self, path: &str, body_length: Option<u64>) -> Result<(), EarlyResponse> {
         let Some(settings) = self.body().and_then(|body| body.external.as_ref()?.ext_authz.as_ref()) else {
             return Ok(());
         };
         if paths_to_authorize(path).is_none() {
-            return Err(Verdict::TooManyInterpretations);
+            return Err(EarlyResponse::TooManyInterpretations);
         }
         if settings.body_bytes > 0 && body_length > Some(settings.body_bytes.into()) {
-            return Err(Verdict::TooLargeToAuthorize(settings.body_bytes));
+            return Err(EarlyResponse::TooLargeToAuthorize(settings.body_bytes));
         }
         Ok(())
     }

@@ -28,7 +28,8 @@ pub enum MatchError {
     /// This concerns `%2F`, `%5C`, `//`, `;`, `%3B` and escaped control characters. Otherwise `/x%5Cadmin` could reach
     /// the handler for `/x/admin` under the policies of `/x`.
     ///
-    /// It also concerns a request whose content type would take it past a protected route of the other kind, gRPC or HTTP.
+    /// It also concerns a request whose content type would take it past a protected route of the other kind, gRPC or
+    /// HTTP.
     #[error("the path is ambiguous and could bypass the access control of a route")]
     Ambiguous,
     /// It is unknown whether a regex matches.
@@ -74,7 +75,8 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         self.hostnames.is_empty() && self.name().domain.is_any()
     }
 
-    /// Returns the first matching route in key order, from the most specific hostname that has one. `path` must come from [`crate::normalize`].
+    /// Returns the first matching route in key order, from the most specific hostname that has one. `path` must come
+    /// from [`crate::normalize`].
     ///
     /// As in nginx, `%2F` is a slash and adjacent slashes are one, unless a literal route contains them.
     ///
@@ -201,8 +203,8 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
     }
 }
 
-/// Searches the index at position `at`. The ranks of gRPC and HTTP matches cannot be compared, so those of the request's
-/// own kind come first.
+/// Searches the index at position `at`. The ranks of gRPC and HTTP matches cannot be compared, so those of the
+/// request's own kind come first.
 fn search<'t, F>(
     index: &'t Index<F>,
     at: usize,

@@ -45,7 +45,8 @@ pub struct Arguments {
 pub enum Command {
     /// Serve the manifests in DIR with a local controller and proxies.
     #[command(
-        after_help = "DIR is watched recursively for YAML and JSON files, and changes apply immediately.\nCtrl-C or SIGTERM stops all processes.\n\nExamples:\n  scalwsctl up examples/shop --echo\n  scalwsctl up manifests/ --http 80 --https 443 --state /run/scalws-demo --replicas 3\n  scalwsctl up manifests/ --http 80 --https 443 --acme-accept-terms \\\n    --acme-directory https://acme-staging-v02.api.letsencrypt.org/directory\n\nExit codes: 0 stopped by a signal, 1 failed to start (port in use, DIR missing, STATEDIR locked, invalid ACME settings)."
+        after_help = "DIR is watched recursively for YAML and JSON files, and changes apply immediately.\nCtrl-C or \
+             SIGTERM stops all processes.\n\nExamples:\n  scalwsctl up examples/shop --echo\n  scalwsctl up manifests/ --http 80 --https 443 --state /run/scalws-demo --replicas 3\n  scalwsctl up manifests/ --http 80 --https 443 --acme-accept-terms \\\n    --acme-directory https://acme-staging-v02.api.letsencrypt.org/directory\n\nExit codes: 0 stopped by a signal, 1 failed to start (port in use, DIR missing, STATEDIR locked, invalid ACME settings)."
     )]
     Up(UpArguments),
     /// Show the status of fleets, agents and objects.
@@ -80,7 +81,8 @@ Exit codes: 0 fully live on every proxy, 1 not live or not found,
     Why(WhyArguments),
     /// Show the listener, certificate, host, route, policies and endpoints that handle a request.
     #[command(
-        after_help = "No request is sent. Checks made at request time (passwords, client certificates, limits) appear as conditions, \
+        after_help = "No request is sent. Checks made at request time (passwords, client certificates, limits) appear \
+             as conditions, \
 and weights as percentages. The scheme selects the listener; with --dir the default fleet uses ports 80 and 443.
 
 Examples:
@@ -136,25 +138,26 @@ Examples:
 Exit codes: 0 passed, possibly with warnings, 1 a check failed, 4 none failed, but some could not run.")]
     Check(CheckArguments),
     /// Write a support bundle without secrets.
-    #[command(
-        after_help = "Contains the `check` result and the controller status and metrics; in a cluster also the installation's objects,
+    #[command(after_help = "Contains the `check` result and the controller status and metrics; in a cluster also the \
+             installation's objects,
 Events and logs. Secrets are not read. Annotations and environment variable values are redacted.
 
 Examples:
   scalwsctl dump
   scalwsctl dump incident.tar.gz --context prod
 
-Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed to write FILE."
-    )]
+Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed to write FILE.")]
     Dump(DumpArguments),
     /// Report objects in DIR that would be refused or partially served.
     #[command(
-        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo --strict -o json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused or has an invalid field, a file is invalid or unreadable, or --strict failed."
+        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo --strict -o \
+             json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused or has an invalid field, a file is invalid or unreadable, or --strict failed."
     )]
     Lint(LintArguments),
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.
     #[command(
-        after_help = "Reads Ingresses, the objects they reference, and the ingress-nginx ConfigMap and flags. Never changes the cluster.
+        after_help = "Reads Ingresses, the objects they reference, and the ingress-nginx ConfigMap and flags. Never \
+             changes the cluster.
 Secrets are never printed, and of snippets at most an invalid value. See docs/guides/migrate-from-ingress-nginx.md.
 
 Examples:
@@ -169,9 +172,8 @@ Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused or needs a 
     )]
     Migrate(MigrateArguments),
     /// Approve a mass deletion that the controller paused.
-    #[command(
-        after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was paused), 1 the controller is unreachable."
-    )]
+    #[command(after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  \
+             scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was paused), 1 the controller is unreachable.")]
     Confirm(TargetArguments),
     /// Manage the CA that controller replicas share outside a cluster.
     #[command(
@@ -180,14 +182,12 @@ Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused or needs a 
     )]
     Ca(CaCommand),
     /// Print a token that enrolls one agent with any controller that uses this CA.
-    #[command(
-        after_help = "The token is reusable until it expires; the agent presents it at startup and at each certificate renewal (every 12 hours). Keep it secret: it grants a certificate for the pod. The agent rereads the token file each time, so replace it before it expires.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod proxy-0 > proxy-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA is unreadable, or a name is invalid."
-    )]
+    #[command(after_help = "The token is reusable until it expires; the agent presents it at startup and at each \
+             certificate renewal (every 12 hours). Keep it secret: it grants a certificate for the pod. The agent rereads the token file each time, so replace it before it expires.\n\nExamples:\n  scalwsctl join-token --ca-dir /etc/scalws/ca --pod proxy-0 > proxy-0.token\n  scalwsctl join-token --ca-dir DIR --pod edge-1 --uid 7d1f0c52 --fleet scalws/edge --valid 30d\n\nExit codes: 0 printed, 1 the CA is unreadable, or a name is invalid.")]
     JoinToken(JoinTokenArguments),
     /// Print the CustomResourceDefinitions of this release as YAML.
-    #[command(
-        after_help = "Examples:\n  scalwsctl crds | kubectl apply --server-side --filename -\n\nExit codes: 0 printed, 1 serialization failed."
-    )]
+    #[command(after_help = "Examples:\n  scalwsctl crds | kubectl apply --server-side --filename -\n\nExit codes: 0 \
+             printed, 1 serialization failed.")]
     Crds,
     /// Print a shell completion script.
     #[command(after_help = "\
@@ -285,7 +285,8 @@ pub struct LintArguments {
 pub enum CaCommand {
     /// Create a CA: DIR/ca.crt and DIR/ca.key.
     #[command(
-        after_help = "Every controller replica reads both files (--ca-dir DIR); agents get only ca.crt (--ca-file). The key has mode 0600 and is never overwritten.\n\nExample:\n  scalwsctl ca init /etc/scalws/ca\n\nExit codes: 0 created, 1 a CA already exists or DIR is not writable."
+        after_help = "Every controller replica reads both files (--ca-dir DIR); agents get only ca.crt (--ca-file). \
+             The key has mode 0600 and is never overwritten.\n\nExample:\n  scalwsctl ca init /etc/scalws/ca\n\nExit codes: 0 created, 1 a CA already exists or DIR is not writable."
     )]
     Init(CaInitArguments),
 }

@@ -16,10 +16,8 @@ pub(super) async fn socket(path: &Path) -> Result<Connection, ClientError> {
 
 pub(super) async fn up(state: &Path) -> Result<Connection, ClientError> {
     let file = up_file(state)?;
-    socket(&file.controller_socket).await.map_err(|error| match is_running(file.pid) {
-        // The supervisor is alive and will restart the controller.
-        true => ClientError::Transient(error.to_string()),
-        false => not_up(state, &error.to_string()),
+    socket(&file.controller_socket).await.map_err(|error| {
+        if is_running(file.pid) { ClientError::Transient(error.to_string()) } else { not_up(state, &error.to_string()) }
     })
 }
 

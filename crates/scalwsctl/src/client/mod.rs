@@ -109,7 +109,8 @@ impl Controller {
         Ok(connection)
     }
 
-    /// Replaces an error with its cause if there is no leader. `is_follower` means that the replica said it does not lead.
+    /// Replaces an error with its cause if there is no leader. `is_follower` means that the replica said it does not
+    /// lead.
     async fn diagnose(&mut self, error: ClientError, is_follower: bool) -> ClientError {
         let (Target::Cluster(cluster), ClientError::Transient(_) | ClientError::NotFound(_)) = (&self.target, &error)
         else {

@@ -20,7 +20,9 @@ pub(super) async fn run(target: &Target, arguments: &AgentsArguments) -> Result<
     });
     ensure!(!fleets.is_empty(), "no such fleet; available fleets: {all}");
     if let Some(node) = &arguments.node {
-        fleets.iter_mut().for_each(|fleet| fleet.agents.retain(|agent| agent.node == *node));
+        for fleet in fleets.iter_mut() {
+            fleet.agents.retain(|agent| agent.node == *node);
+        }
         fleets.retain(|fleet| !fleet.agents.is_empty());
         ensure!(!fleets.is_empty(), "no proxy found on node {node}");
     }
@@ -54,9 +56,10 @@ pub(super) fn state_cell(state: AgentState) -> Cell {
 /// Returns a line about the Service fallback if a pod is absent. `agents` yields states and nodes.
 pub(super) fn fallback_note<'a>(mut agents: impl Iterator<Item = (AgentState, &'a String)>) -> &'static str {
     // Only a pod has a node, and can reach cluster IPs.
-    match agents.any(|(state, node)| state == AgentState::Absent && !node.is_empty()) {
-        true => "An absent proxy gets no endpoint updates and falls back to cluster IPs, unless that is disabled.\n",
-        false => "",
+    if agents.any(|(state, node)| state == AgentState::Absent && !node.is_empty()) {
+        "An absent proxy gets no endpoint updates and falls back to cluster IPs, unless that is disabled.\n"
+    } else {
+        ""
     }
 }
 

@@ -116,9 +116,10 @@ fn render_result(response: &WaitResponse, wide: bool, paint: Paint) -> String {
                 more => format!("`scalwsctl status -o wide` lists {more} more"),
             };
             let mut hosts = response.troubles.iter().flat_map(|object| &object.acme);
-            let advice = match hosts.any(|host| host.state != AcmeState::Issued) {
-                true => "pass --certificates to wait for ACME orders",
-                false => "waiting longer will not help",
+            let advice = if hosts.any(|host| host.state != AcmeState::Issued) {
+                "pass --certificates to wait for ACME orders"
+            } else {
+                "waiting longer will not help"
             };
             format!("{head}; {advice}\n{table}{rest}")
         }

@@ -147,7 +147,9 @@ impl<'a> Explainer<'a> {
         if pool.endpoints.is_empty() {
             return candidates;
         }
-        candidates.iter_mut().for_each(|candidate| candidate.share *= 1.0 - canary_share);
+        for candidate in candidates.iter_mut() {
+            candidate.share *= 1.0 - canary_share;
+        }
         candidates.push(Candidate { share: canary_share, pool: Ok(pool), changes: None });
         let in_session = [&action.options.balancing, &canary.balancing].into_iter().any(
             |balancing| matches!(balancing, Balancing::Cookie(cookie) if info.cookies(&cookie.name).next().is_some()),

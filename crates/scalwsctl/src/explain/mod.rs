@@ -17,7 +17,7 @@ use config::{Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transpo
 use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
 use router::subrequest::Subrequest;
-use router::{CheckedRequest, Hop, MatchBudget, RequestInfo, TrustedProxies, Verdict, redirect};
+use router::{CheckedRequest, EarlyResponse, Hop, MatchBudget, RequestInfo, TrustedProxies, redirect};
 
 pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
 pub use resources::Resources;
@@ -54,12 +54,12 @@ impl Request {
     }
 }
 
-impl From<Verdict> for Outcome {
-    fn from(verdict: Verdict) -> Outcome {
-        let status = verdict.status().as_u16();
-        match verdict.location() {
+impl From<EarlyResponse> for Outcome {
+    fn from(early: EarlyResponse) -> Outcome {
+        let status = early.status().as_u16();
+        match early.location() {
             Some(location) => Outcome::Redirect { status, location: location.to_owned() },
-            None => Outcome::response(status, verdict),
+            None => Outcome::response(status, early),
         }
     }
 }
@@ -122,7 +122,7 @@ impl<'a> Explainer<'a> {
             CheckedRequest { info: &info, tls: self.request.tls, subrequests, body_length: self.request.body_length() };
         self.admit(route, &request)?;
         let outcomes = self.act(route, &info, matched.found.covered, client.port);
-        budget.check().map_err(Verdict::from)?;
+        budget.check().map_err(EarlyResponse::from)?;
         self.settings(route);
         Ok(outcomes)
     }

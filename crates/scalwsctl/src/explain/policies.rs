@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use config::{ExternalAuth, Jwks, Jwt, Kind, Network, ObjectRef, PolicyBody, RouteAction};
-use router::{Check, CheckedRequest, Networks, Pending, RequestInfo, Verdict, cors};
+use router::{Check, CheckedRequest, EarlyResponse, Networks, Pending, RequestInfo, cors};
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
 use crate::output::count;
@@ -44,15 +44,15 @@ impl<'a> Explainer<'a> {
                 Ok(Some(Pending::Credentials(at))) => {
                     self.credentials(policies[at], checks.policies()[at].has_alternatives(), info)?;
                 }
-                Err(Verdict::OnDenyList) => return Err(forbidden(format!("{} is on a deny list", info.client))),
-                Err(Verdict::NotOnAllowList) => {
+                Err(EarlyResponse::OnDenyList) => return Err(forbidden(format!("{} is on a deny list", info.client))),
+                Err(EarlyResponse::NotOnAllowList) => {
                     return Err(forbidden(format!("{} is not on an allow list", info.client)));
                 }
-                Err(verdict @ Verdict::PolicyNotLive) => {
-                    let why = live.err().unwrap_or_else(|| verdict.to_string());
-                    return Err(Outcome::response(verdict.status().as_u16(), why));
+                Err(early @ EarlyResponse::PolicyNotLive) => {
+                    let why = live.err().unwrap_or_else(|| early.to_string());
+                    return Err(Outcome::response(early.status().as_u16(), why));
                 }
-                Err(verdict) => return Err(verdict.into()),
+                Err(early) => return Err(early.into()),
             }
         }
         Ok(())
@@ -142,11 +142,11 @@ impl<'a> Explainer<'a> {
         self.record(Stage::Policy, "CORS", origin, detail);
     }
 
-    fn rules(&mut self, Policy { origin, body }: Policy<'_>, verdict: Option<&Verdict>) {
-        let detail = match verdict {
+    fn rules(&mut self, Policy { origin, body }: Policy<'_>, early: Option<&EarlyResponse>) {
+        let detail = match early {
             None if body.rules.is_empty() => return,
             None => "no rule matches".to_owned(),
-            Some(Verdict::Rule(response)) => format!("rules[{}] matches", response.index),
+            Some(EarlyResponse::Rule(response)) => format!("rules[{}] matches", response.index),
             Some(other) => other.to_string(),
         };
         self.record(Stage::Policy, "rules", origin, detail);

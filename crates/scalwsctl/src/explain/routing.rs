@@ -6,7 +6,7 @@ use config::{
     ACME_CHALLENGE_PATH, Claims, Domain, HostBody, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName,
     ValueMatch,
 };
-use router::{Access, Change, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Verdict};
+use router::{Access, Change, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute};
 use status::display_name;
 
 use super::{Explainer, MatchedHost, Outcome, Router, Stage, StepResult};
@@ -15,16 +15,16 @@ use super::{Explainer, MatchedHost, Outcome, Router, Stage, StepResult};
 const MAX_LISTED: usize = 5;
 
 impl router::Environment<(), Option<HostBody>> for Explainer<'_> {
-    type Response = Verdict;
+    type Response = EarlyResponse;
 
-    fn acme_challenge(&mut self) -> Result<(), Verdict> {
+    fn acme_challenge(&mut self) -> Result<(), EarlyResponse> {
         if self.request.target.strip_prefix(ACME_CHALLENGE_PATH).is_some_and(|rest| rest.starts_with('/')) {
             self.record(Stage::Listener, "ACME", &[], "the token of an open order gets 200 here; others continue");
         }
         Ok(())
     }
 
-    fn client_certificate(&mut self, host: &MatchedHost<'_>) -> Result<(), Verdict> {
+    fn client_certificate(&mut self, host: &MatchedHost<'_>) -> Result<(), EarlyResponse> {
         self.certificate_conditions(host.name());
         Ok(())
     }
@@ -56,14 +56,14 @@ impl<'a> Explainer<'a> {
             sni_host: host,
             budget,
         };
-        let matched = router::find_route(&incoming, self).map_err(|verdict| {
-            let why = match (&verdict, host.map(MatchedHost::name)) {
-                (Verdict::NoHost, _) => format!("no object of this fleet has the host {name}"),
-                (Verdict::HostNotLive, Some(host)) => self.why_not_served(host),
-                (Verdict::NoRoute, Some(host)) => no_match_message(host, path, &self.matches(host, name)),
-                _ => verdict.to_string(),
+        let matched = router::find_route(&incoming, self).map_err(|early| {
+            let why = match (&early, host.map(MatchedHost::name)) {
+                (EarlyResponse::NoHost, _) => format!("no object of this fleet has the host {name}"),
+                (EarlyResponse::HostNotLive, Some(host)) => self.why_not_served(host),
+                (EarlyResponse::NoRoute, Some(host)) => no_match_message(host, path, &self.matches(host, name)),
+                _ => early.to_string(),
             };
-            Outcome::response(verdict.status().as_u16(), why)
+            Outcome::response(early.status().as_u16(), why)
         })?;
         let found = &matched.found;
         self.record_matches(matched.host.name(), name, found, &matched.path);
@@ -74,7 +74,7 @@ impl<'a> Explainer<'a> {
                 (_, Err(why)) => format!("the route is refused but still claims its path: {why}"),
             },
         };
-        Err(Outcome::response(Verdict::RouteNotLive.status().as_u16(), why))
+        Err(Outcome::response(EarlyResponse::RouteNotLive.status().as_u16(), why))
     }
 
     /// Records the match that wins and those that it outranks. `path` must be normalized.

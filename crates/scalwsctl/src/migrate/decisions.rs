@@ -54,7 +54,8 @@ pub(super) fn allow_response_headers(plan: &mut Plan) {
         return;
     }
     let question = format!(
-        "Snippets changed these response headers: {}. The values allow every namespace to change them. Is that acceptable?",
+        "Snippets changed these response headers: {}. The values allow every namespace to change them. Is that \
+         acceptable?",
         added.join(", ")
     );
     let all = setting(
@@ -115,7 +116,8 @@ pub(super) fn allow_login_services(inventory: &Inventory, nginx: &Nginx, plan: &
     if added.is_empty() {
         return;
     }
-    let question = "Ingresses name a server in auth-url that is outside their namespace and may have a private address. \
+    let question = "Ingresses name a server in auth-url that is outside their namespace and may have a private \
+         address. \
                     The values let every namespace send any request to it. Are all of these shared login services?";
     let options = [
         ("Yes: values.yaml already has this", setting("tenancy.subrequestTargets", &json!(added).to_string())),
@@ -206,7 +208,8 @@ fn backend_tls(report: &Report, prefix: &str) -> Option<Decision> {
     let name = format!("{prefix}/proxy-ssl-name: NAME-IN-THE-CERTIFICATE");
     let options = [
         (
-            "A private CA, or it is self-signed: store that certificate as ca.crt in a Secret, and add these annotations",
+            "A private CA, or it is self-signed: store that certificate as ca.crt in a Secret, and add these \
+             annotations",
             format!("{prefix}/proxy-ssl-secret: NAMESPACE/SECRET\n{name}"),
         ),
         ("A public CA: add this annotation", name.clone()),

@@ -23,7 +23,8 @@ type PerIngress = Difference<fn(&NginxIngress, &IngressIndex<'_>) -> bool>;
 pub(super) const GLOBAL: [Global; 6] = [
     Global {
         name: "balancing",
-        text: "round robin skips an endpoint that is busier than others; set ingress.defaults.roundRobin for strict turns",
+        text: "round robin skips an endpoint that is busier than others; set ingress.defaults.roundRobin for strict \
+             turns",
         applies: |settings| !settings.ingress.defaults.round_robin,
     },
     Global {
@@ -74,7 +75,8 @@ pub(super) const PER_INGRESS: [PerIngress; 9] = [
     },
     PerIngress {
         name: "trailing-slash",
-        text: "there is no 301 from /foo to /foo/: a Prefix path /foo/ serves /foo itself, and an Exact one does not match it",
+        text: "there is no 301 from /foo to /foo/: a Prefix path /foo/ serves /foo itself, and an Exact one does not \
+             match it",
         applies: |ingress, all| {
             ingress
                 .locations()
@@ -101,7 +103,8 @@ pub(super) const PER_INGRESS: [PerIngress; 9] = [
     },
     PerIngress {
         name: "tls-host-without-rule",
-        text: "a host listed only in spec.tls is claimed for the namespace and gets the certificate; ingress-nginx ignored it",
+        text: "a host listed only in spec.tls is claimed for the namespace and gets the certificate; ingress-nginx \
+             ignored it",
         applies: |ingress, all| {
             let rules = ingress.hosts();
             // The controller does not claim these: a wildcard beside named rules, and a name below a wildcard rule.
@@ -127,7 +130,8 @@ pub(super) const PER_INGRESS: [PerIngress; 9] = [
     },
     PerIngress {
         name: "exempt-paths",
-        text: "noAuthPaths and ingress.noRedirectPaths do not exempt a path that is rewritten, is a regular expression, or \
+        text: "noAuthPaths and ingress.noRedirectPaths do not exempt a path that is rewritten, is a regular \
+             expression, or \
          also matches non-exempt paths",
         applies: |ingress, all| {
             ingress.locations().any(|at| {

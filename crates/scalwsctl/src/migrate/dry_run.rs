@@ -112,7 +112,9 @@ pub(super) fn override_settings(plan: &mut Plan, mut overrides: Value) {
     let Plan { values, settings: remarks, .. } = plan;
     // With explicit values, the user has already decided about unconvertible settings.
     remarks.retain(|remark| remark.result != Compatibility::Same);
-    remarks.iter_mut().for_each(|remark| remark.result = remark.result.max(Compatibility::Differs));
+    for remark in remarks.iter_mut() {
+        remark.result = remark.result.max(Compatibility::Differs);
+    }
     let bad = remove_bad_settings(&mut overrides);
     remarks.extend(bad.iter().map(|bad| Remark::new(Compatibility::Refused, &bad.field, &bad.why)));
     diff_settings("fleet.settings", &values["fleet"]["settings"], &overrides, remarks);
@@ -160,7 +162,9 @@ pub(super) fn cluster_state(
         if !plan.replaced.contains_key(ingress.key()) {
             put(Object::Ingress(moved));
         }
-        references(ingress).into_iter().for_each(|(id, need)| needs.entry(id).or_default().extend([need]));
+        for (id, need) in references(ingress).into_iter() {
+            needs.entry(id).or_default().extend([need]);
+        }
     }
     let existing = inventory.all(ObjectKind::RoutePolicy).chain(inventory.all(ObjectKind::ReferenceGrant));
     existing.filter_map(|(_, object)| Object::from_value(object.clone()).ok()).for_each(&mut put);

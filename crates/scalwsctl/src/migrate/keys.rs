@@ -158,7 +158,8 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
     ("use-port-in-redirects", Some(false), Differs, "redirects use publicPorts.https"),
     ("server-tokens use-geoip use-geoip2 ssl-early-data", Some(false), Differs, "not supported"),
     (
-        "worker-* max-worker-* *-hash-max-size *-hash-bucket-size lua-shared-dicts reuse-port enable-multi-accept ssl-session-* \
+        "worker-* max-worker-* *-hash-max-size *-hash-bucket-size lua-shared-dicts reuse-port enable-multi-accept \
+         ssl-session-* \
          ssl-buffer-size client-body-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size error-log-*",
         None,
         Same,

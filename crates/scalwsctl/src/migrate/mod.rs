@@ -2,7 +2,8 @@
 //!
 //! `inventory` and `fetch` collect the objects, `nginx` finds the installation, `settings` converts its ConfigMap, and
 //! `dry_run` runs the controller's translation. `differences` adds known behavior differences.
-//! With `--write`, `snippet` converts snippets, `decisions` lists what the owner must decide, and `write` stores the `plan`.
+//! With `--write`, `snippet` converts snippets, `decisions` lists what the owner must decide, and `write` stores the
+//! `plan`.
 
 mod backend_tls;
 mod decisions;

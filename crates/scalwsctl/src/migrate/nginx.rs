@@ -111,7 +111,9 @@ impl Nginx {
             let classes = release.ingress_classes();
             // Without a class in the values, the chart's default applies.
             let others = Vec::from_iter(classes.iter().flatten().filter(|class| !self.classes.contains(**class)));
-            others.iter().for_each(|class| *left_out.entry((**class).to_owned()).or_default() += 1);
+            for class in others.iter() {
+                *left_out.entry((**class).to_owned()).or_default() += 1;
+            }
             if classes.len() > others.len() || release.has_other_values {
                 found.push(release.unrendered(classes.len() - others.len()));
             }

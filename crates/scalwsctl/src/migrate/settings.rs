@@ -27,7 +27,8 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remar
         converter.remark(NotChecked, "--configmap", "the ingress-nginx ConfigMap was not found; assuming defaults");
     }
     if nginx.flags.is_empty() {
-        let why = "the ingress-nginx workload was not found; the default certificate, default backend and TCP services are unknown";
+        let why = "the ingress-nginx workload was not found; the default certificate, default backend and TCP \
+             services are unknown";
         converter.remark(NotChecked, "flags", why);
     }
     converter.plain_keys();
@@ -142,7 +143,8 @@ impl Converter {
             let message = if trusts_all {
                 "any peer can spoof its address; restrict proxyProtocolSourceRanges to your load balancers"
             } else {
-                "only peers listed in proxyProtocolSourceRanges send the PROXY header; all others must connect without it"
+                "only peers listed in proxyProtocolSourceRanges send the PROXY header; all others must connect \
+                 without it"
             };
             self.remark(Differs, "use-proxy-protocol", message);
         }
@@ -158,7 +160,8 @@ impl Converter {
             );
         } else if !proxy_protocol && (all_headers || address) {
             if trusts_all {
-                let why = "ingress-nginx trusted every client (proxy-real-ip-cidr 0.0.0.0/0), so any client could bypass \
+                let why = "ingress-nginx trusted every client (proxy-real-ip-cidr 0.0.0.0/0), so any client could \
+                     bypass \
                  an allow list";
                 let fix = "to the CIDRs of your load balancers; until then the peer's address is the client address";
                 self.remark(NeedsDecision, key, format!("{why}; set {TRUSTED} {fix}"));
@@ -339,7 +342,8 @@ impl Converter {
         if let Some(name) = self.take(flag, path) {
             if let Some(secret) = named(&name, FLEET.0).filter(|secret| &*secret.namespace != FLEET.0) {
                 let message = format!(
-                    "now {path}; proxies serve a self-signed certificate until a ReferenceGrant in {0} allows it (--write \
+                    "now {path}; proxies serve a self-signed certificate until a ReferenceGrant in {0} allows it \
+                     (--write \
                      creates one for a fleet in {1}; it needs the Gateway API's CRD). Keep namespace {0} and the Secret",
                     secret.namespace, FLEET.0
                 );

@@ -50,7 +50,9 @@ fn workload(name: &str, flags: &str) -> Value {
 
 fn inventory(objects: &[Value]) -> Inventory {
     let mut inventory = Inventory::default();
-    objects.iter().for_each(|object| inventory.add(object.clone()));
+    for object in objects.iter() {
+        inventory.add(object.clone());
+    }
     inventory
 }
 

@@ -275,7 +275,9 @@ mod tests {
     fn paths_and_example_requests_are_listed() {
         let mut rows = rows_of(&ingress("/x"));
         assert!(!banner(&plan(), Some(&rows), &[]).contains("curl"), "only working paths are suggested");
-        rows.iter_mut().for_each(|row| row.works = true);
+        for row in rows.iter_mut() {
+            row.works = true;
+        }
         let text = banner(&plan(), Some(&rows), &[]);
         for wanted in [
             "https://a.example.com:8443/x  ->  shop/web:80  (shop/web)",

@@ -64,7 +64,10 @@ impl Child {
         tokio::spawn(async move {
             let pid = child.id().unwrap_or_default();
             let exit = tokio::select! {
-                status = child.wait() => status.map(|status| (describe_exit(status), matches!(status.code(), Some(1 | 2)))),
+                status = child.wait() => status.map(|status| (describe_exit(status), matches!(
+                    status.code(),
+                    Some(1 | 2)
+                ))),
                 // The controller sends no heartbeats.
                 () = monitor.hung(pid, drop), if role != Role::Controller => {
                     child.kill().await.map(|()| ("not responding".to_owned(), false))

@@ -45,7 +45,8 @@ impl Enrollment {
         Ok(Enrollment { ca, directory: directory.to_owned(), enroll, push, _reserved: reserved })
     }
 
-    /// Returns a join token for an agent of the default fleet. It does not expire, because the CA is discarded after one run.
+    /// Returns a join token for an agent of the default fleet. It does not expire, because the CA is discarded after
+    /// one run.
     ///
     /// # Errors
     /// Fails if `agent` is not a valid pod name.
@@ -91,8 +92,8 @@ impl Enrollment {
     }
 }
 
-/// Binds a port without listening. The kernel no longer assigns it to other sockets, but the controller can still listen on it
-/// (`SO_REUSEADDR`, socket(7)).
+/// Binds a port without listening. The kernel no longer assigns it to other sockets, but the controller can still
+/// listen on it (`SO_REUSEADDR`, socket(7)).
 fn reserve_port() -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;

@@ -108,7 +108,8 @@ impl<'a> Supervisor<'a> {
     async fn start_all(&mut self) -> Result<()> {
         let deadline = Instant::now() + CONTROLLER_START;
         for role in self.plan.roles() {
-            // Avoids a warning about a refused connection: the controller creates its socket after it opens the agents' ports.
+            // Avoids a warning about a refused connection: the controller creates its socket after it opens the agents'
+            // ports.
             while matches!(role, Role::Agent(_)) && !self.plan.controller_socket().exists() && Instant::now() < deadline
             {
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -168,7 +169,10 @@ impl<'a> Supervisor<'a> {
                 () = tokio::time::sleep_until(end), if !killed => {
                     killed = true;
                     for role in self.children.keys() {
-                        self.plan.log.message(&format!("the {role} did not exit within {} s; killing it", STOP_TIMEOUT.as_secs()));
+                        self.plan.log.message(&format!(
+                            "the {role} did not exit within {} s; killing it",
+                            STOP_TIMEOUT.as_secs()
+                        ));
                     }
                     self.signal_all(Signal::KILL);
                 }

@@ -61,7 +61,8 @@ pub(super) struct Common {
     #[arg(long, value_name = "FIELDS", env = "SCALWS_ACCESS_LOG_FIELDS", value_delimiter = ',')]
     #[arg(value_parser = PossibleValuesParser::new(FIELDS))]
     pub access_log_fields: Vec<String>,
-    /// Maximum number of pairs of an object and a backend with their own metrics. Further pairs share an overflow series.
+    /// Maximum number of pairs of an object and a backend with their own metrics. Further pairs share an overflow
+    /// series.
     #[arg(long, value_name = "N", env = "SCALWS_ROUTE_METRICS_LIMIT", default_value_t = RouteMetrics::DEFAULT_LIMIT)]
     pub route_metrics_limit: u32,
     /// Directory for the unlinked files that hold large request bodies. Defaults to $TMPDIR or /tmp.

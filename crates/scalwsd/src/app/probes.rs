@@ -17,7 +17,8 @@ use process::sockets::Transport;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// Beyond this, the oldest connection is closed. Waiting for a free slot would let idle clients fail the liveness probe.
+/// Beyond this, the oldest connection is closed. Waiting for a free slot would let idle clients fail the liveness
+/// probe.
 const CONNECTIONS: usize = 256;
 
 /// Binds `port` on all IPv4 and IPv6 addresses.

@@ -199,7 +199,11 @@ async fn serve(
             _ = hangup.recv(), if hangup_reloads => {
                 // The loader logs errors.
                 if let Ok(response) = worker.loader.reload(&ReloadRequest::default()).await {
-                    tracing::info!(changed = response.changed, root = %response.root.short(), "configuration file reloaded");
+                    tracing::info!(
+                        changed = response.changed,
+                        root = %response.root.short(),
+                        "configuration file reloaded"
+                    );
                 }
             }
         }

@@ -1,8 +1,8 @@
 //! Shares the serving threads between clients and namespaces while they are overloaded.
 //!
 //! Tokio runs tasks in the order in which they become ready, so a user's share grows with its connections. During an
-//! overload, each user may have only about 2 ms of work per thread in Tokio's queue, which makes that queue a round robin
-//! among users. The other tasks wait for their turn here. No thread is idle while a task waits.
+//! overload, each user may have only about 2 ms of work per thread in Tokio's queue, which makes that queue a round
+//! robin among users. The other tasks wait for their turn here. No thread is idle while a task waits.
 
 use std::cell::Cell;
 use std::hash::{BuildHasher, RandomState};

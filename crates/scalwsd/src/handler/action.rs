@@ -2,7 +2,7 @@
 
 use http::request::Parts;
 use http::{Response, StatusCode};
-use router::{Verdict, redirect};
+use router::{EarlyResponse, redirect};
 
 use super::routing::Routed;
 use crate::budget::Charge;
@@ -53,7 +53,7 @@ pub(super) async fn run(
             Denial::uncounted(*status, "the rule is invalid or has no usable backend; see the status of its object")
         }
         Action::Respond(status) => Denial::uncounted(*status, ""),
-        Action::Unavailable => Verdict::PolicyNotLive.into(),
+        Action::Unavailable => EarlyResponse::PolicyNotLive.into(),
         Action::Stream(_) => Denial::uncounted(StatusCode::MISDIRECTED_REQUEST, "the route does not serve HTTP"),
     };
     denied(record, own)

@@ -7,7 +7,7 @@ use config::HostOptions;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{Method, Response, StatusCode, Version};
-use router::{Access, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Verdict};
+use router::{Access, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute};
 
 use crate::forward::{denied, fixed_response, local_response};
 use crate::peer::Peer;
@@ -47,16 +47,16 @@ pub(super) struct Routed<'a> {
 
 /// Why a request gets no route.
 pub(super) enum Unrouted {
-    Verdict(Verdict),
+    Early(EarlyResponse),
     /// The key authorization of an ACME challenge.
     Challenge(Bytes),
     /// The connection may not use the host.
     Connection(Rejection),
 }
 
-impl From<Verdict> for Unrouted {
-    fn from(verdict: Verdict) -> Unrouted {
-        Unrouted::Verdict(verdict)
+impl From<EarlyResponse> for Unrouted {
+    fn from(early: EarlyResponse) -> Unrouted {
+        Unrouted::Early(early)
     }
 }
 
@@ -100,7 +100,7 @@ pub(super) fn route<'a>(
         record.fragment = Some(found.fragment.name().clone());
     }
     record.series = Some(Arc::clone(found.fragment.payload().series.local()));
-    let route = route::of(&found).ok_or(Verdict::RouteNotLive)?;
+    let route = route::of(&found).ok_or(EarlyResponse::RouteNotLive)?;
     Ok(Routed { host, route, found, path, client_auth: state.client_auth, budget })
 }
 
@@ -160,23 +160,23 @@ impl Unrouted {
                 response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
                 response
             }
-            Unrouted::Verdict(Verdict::HealthCheck) => {
+            Unrouted::Early(EarlyResponse::HealthCheck) => {
                 record.skip_access_log();
                 local_response(record, if is_draining { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK })
             }
             // No GOAWAY: the connection still serves its own SNI, and some clients discard a response that follows one.
-            Unrouted::Verdict(verdict @ Verdict::OtherListener) => {
-                with_connection_close(denied(record, verdict.into()), version)
+            Unrouted::Early(early @ EarlyResponse::OtherListener) => {
+                with_connection_close(denied(record, early.into()), version)
             }
-            Unrouted::Verdict(verdict @ Verdict::NoHttps) => {
-                record.set_reason(verdict.to_string());
+            Unrouted::Early(early @ EarlyResponse::NoHttps) => {
+                record.set_reason(early.to_string());
                 misdirected(record, version)
             }
-            Unrouted::Verdict(verdict) => {
-                if matches!(verdict, Verdict::InvalidPath(_) | Verdict::AmbiguousRoute) {
+            Unrouted::Early(early) => {
+                if matches!(early, EarlyResponse::InvalidPath(_) | EarlyResponse::AmbiguousRoute) {
                     record.telemetry().metrics.rejected.inc();
                 }
-                denied(record, verdict.into())
+                denied(record, early.into())
             }
             Unrouted::Connection(Rejection { status, why }) => {
                 record.set_reason(why);

@@ -183,7 +183,8 @@ impl<'a> Admission<'a> {
         self.header_changes().map(|changes| expand_headers(&changes.request, info)).collect()
     }
 
-    /// Returns the headers that policies and authentication services control, and that a client must not send as trailers.
+    /// Returns the headers that policies and authentication services control, and that a client must not send as
+    /// trailers.
     pub fn reserved(&self) -> impl Iterator<Item = &HeaderName> {
         let edited = self.auth_output.edits.iter().flat_map(HeaderEdits::names);
         self.identity_names().chain(self.request_header_names()).chain(edited)

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderName, HeaderValue, StatusCode};
-use router::{OverBudget, Verdict};
+use router::{EarlyResponse, OverBudget};
 
 /// The check that denied a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,24 +74,24 @@ impl From<OverBudget> for Denial {
     }
 }
 
-impl From<Verdict> for Denial {
-    fn from(verdict: Verdict) -> Denial {
-        let mut denial = match verdict.location() {
-            Some(location) => Denial::redirect(verdict.status(), location),
-            None => Denial::uncounted(verdict.status(), ""),
+impl From<EarlyResponse> for Denial {
+    fn from(early: EarlyResponse) -> Denial {
+        let mut denial = match early.location() {
+            Some(location) => Denial::redirect(early.status(), location),
+            None => Denial::uncounted(early.status(), ""),
         };
-        if denial.why.is_empty() && !matches!(verdict, Verdict::ToHttps { .. } | Verdict::Preflight) {
-            denial.why = verdict.to_string().into();
+        if denial.why.is_empty() && !matches!(early, EarlyResponse::ToHttps { .. } | EarlyResponse::Preflight) {
+            denial.why = early.to_string().into();
         }
-        denial.reason = match verdict {
-            Verdict::TlsOnly => Some(Reason::TlsOnly),
-            Verdict::OnDenyList | Verdict::NotOnAllowList => Some(Reason::Address),
-            Verdict::Rule(_) | Verdict::AmbiguousRule => Some(Reason::Rule),
-            Verdict::TooManyInterpretations | Verdict::TooLargeToAuthorize(_) => Some(Reason::External),
-            Verdict::OverBudget(_) => Some(Reason::RegexBudget),
+        denial.reason = match early {
+            EarlyResponse::TlsOnly => Some(Reason::TlsOnly),
+            EarlyResponse::OnDenyList | EarlyResponse::NotOnAllowList => Some(Reason::Address),
+            EarlyResponse::Rule(_) | EarlyResponse::AmbiguousRule => Some(Reason::Rule),
+            EarlyResponse::TooManyInterpretations | EarlyResponse::TooLargeToAuthorize(_) => Some(Reason::External),
+            EarlyResponse::OverBudget(_) => Some(Reason::RegexBudget),
             _ => None,
         };
-        if let Verdict::Rule(response) = verdict
+        if let EarlyResponse::Rule(response) = early
             && let Some(body) = response.body
         {
             denial.headers.extend(HeaderValue::try_from(response.content_type).map(|value| (CONTENT_TYPE, value)));

@@ -16,8 +16,8 @@ use crate::clock;
 /// The control frames that a connection may send at first, and for each second of its age.
 const INITIAL_FRAMES: u64 = 1_000;
 const FRAMES_PER_SECOND: u64 = 10;
-/// For each head and each part of a body. A gRPC peer may follow one with a PING, a WINDOW_UPDATE for the stream and the
-/// connection, and a RST_STREAM.
+/// For each head and each part of a body. A gRPC peer may follow one with a PING, a WINDOW_UPDATE for the stream and
+/// the connection, and a RST_STREAM.
 const FRAMES_PER_SENT_FRAME: u64 = 4;
 /// One more for this many bytes of a body, for peers with a small window.
 const BYTES_PER_FRAME: u64 = 128;

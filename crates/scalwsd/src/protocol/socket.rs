@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 
 use crate::budget::MeteredStream;
 
-/// A write blocks while the kernel holds this many bytes that it has not sent. Otherwise a peer that does not read would
-/// fill a send buffer of several MiB. Data in flight is not limited, so neither is the throughput of a long link.
+/// A write blocks while the kernel holds this many bytes that it has not sent. Otherwise a peer that does not read
+/// would fill a send buffer of several MiB. Data in flight is not limited, so neither is the throughput of a long link.
 pub(crate) const UNSENT_BYTES: u32 = 32 << 10;
 
 /// Disables Nagle's algorithm and applies [`UNSENT_BYTES`].

@@ -294,7 +294,12 @@ fn load_members(path: &Path, members: &Members) -> std::io::Result<()> {
         None => drop(members.remove(&name)),
     })?;
     if let Some(corrupt) = corrupt {
-        tracing::warn!(path = %path.display(), offset = corrupt.offset, why = %corrupt.why, "the members journal is corrupt; ignoring the remaining records");
+        tracing::warn!(
+            path = %path.display(),
+            offset = corrupt.offset,
+            why = %corrupt.why,
+            "the members journal is corrupt; ignoring the remaining records"
+        );
     }
     Ok(())
 }

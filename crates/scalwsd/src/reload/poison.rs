@@ -7,8 +7,8 @@ pub const TRIGGER: &str = "x-scalws-test-poison";
 /// A Service name prefix followed by the trigger, for manifests that cannot set a header.
 pub const SERVICE: &str = "scalws-test-";
 
-/// Aborts, panics or hangs if `body` contains the matching trigger. If `SCALWS_TEST_POISON_SWITCH` is set, triggers take
-/// effect only while that file exists.
+/// Aborts, panics or hangs if `body` contains the matching trigger. If `SCALWS_TEST_POISON_SWITCH` is set, triggers
+/// take effect only while that file exists.
 ///
 /// # Errors
 /// Fails for the trigger `refuse`.

@@ -101,7 +101,10 @@ impl Startup {
         let resources = self.quarantine.iter().flat_map(|quarantine| &quarantine.0);
         let quarantined = resources.map(|(key, leaf)| (key.kind.to_string(), key.name.to_string(), *leaf)).collect();
         if let Err(error) = write(&self.path, &Record { failed_starts, quarantined }) {
-            tracing::warn!(%error, "failed to record the start on the volume; a crash at startup will not be diagnosed");
+            tracing::warn!(
+                %error,
+                "failed to record the start on the volume; a crash at startup will not be diagnosed"
+            );
         }
     }
 }

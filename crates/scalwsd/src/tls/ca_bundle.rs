@@ -59,7 +59,8 @@ impl CaBundle {
         Ok(bundle)
     }
 
-    /// Returns whether a server may present `leaf` without a chain. That would bypass revocation, so a CRL rules it out.
+    /// Returns whether a server may present `leaf` without a chain. That would bypass revocation, so a CRL rules it
+    /// out.
     pub fn pins(&self, leaf: &CertificateDer<'_>) -> bool {
         self.revocations.is_empty() && self.roots.iter().chain(&self.intermediates).any(|own| own == leaf)
     }

@@ -164,7 +164,12 @@ impl Resolver {
                     let (allowed, refused): (Vec<SocketAddr>, Vec<SocketAddr>) =
                         found.into_iter().partition(|address| self.rules.allow(address.ip()));
                     if !refused.is_empty() {
-                        tracing::warn!(name = ?host, ?refused, repeats = true, "ignoring disallowed addresses in a DNS response");
+                        tracing::warn!(
+                            name = ?host,
+                            ?refused,
+                            repeats = true,
+                            "ignoring disallowed addresses in a DNS response"
+                        );
                     }
                     targets.set(allowed);
                     REFRESH

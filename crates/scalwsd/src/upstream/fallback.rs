@@ -92,7 +92,8 @@ impl Pool {
             async move { member.connect(left_ms).await.map(|stream| (stream, member)) }
         };
         let mut race = FuturesUnordered::from_iter([connect(Arc::clone(load.member()))]);
-        // A member that was selected while stale may be a deleted pod, even if members turn current during the handshake.
+        // A member that was selected while stale may be a deleted pod, even if members turn current during the
+        // handshake.
         let mut joined = 0;
         let initial = self.active_fallback();
         loop {

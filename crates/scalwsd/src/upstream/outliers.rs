@@ -138,8 +138,8 @@ impl Pool {
     }
 }
 
-/// Returns whether `member`, which has been failing since `since_ms`, may be ejected. If all members have failed in that
-/// time, the cause is the requests or something that the members share.
+/// Returns whether `member`, which has been failing since `since_ms`, may be ejected. If all members have failed in
+/// that time, the cause is the requests or something that the members share.
 fn may_eject(members: &[Arc<Member>], member: &Member, since_ms: u64) -> bool {
     let mut is_listed = false;
     let mut ejected = 0;

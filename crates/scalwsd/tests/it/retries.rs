@@ -87,8 +87,8 @@ async fn a_failed_new_connection_is_not_retried_on_the_same_member() {
     assert_eq!(connections.load(Ordering::SeqCst), 1);
 }
 
-/// Returns the status of a request whose member goes silent after its kernel has acknowledged the request, and the number
-/// of retries. An earlier request has used the connection if `reused`.
+/// Returns the status of a request whose member goes silent after its kernel has acknowledged the request, and the
+/// number of retries. An earlier request has used the connection if `reused`.
 async fn lose_the_node(method: &str, retry: Retry, reused: bool) -> (u16, u64) {
     let is_lost = Arc::new(AtomicBool::new(false));
     let member = || {

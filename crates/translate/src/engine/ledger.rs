@@ -175,7 +175,9 @@ impl Ledger {
         if let Some(GatewayStatus::Route(parents)) = draft.gateway.as_mut().map(|gateway| &mut gateway.status) {
             for ParentDraft { fleet, resources, .. } in parents {
                 for fleet in fleet.iter() {
-                    resources.iter_mut().for_each(|id| share(fleet, id));
+                    for id in resources.iter_mut() {
+                        share(fleet, id);
+                    }
                 }
             }
         }

@@ -118,8 +118,8 @@ impl Engine {
         &self.stages
     }
 
-    /// Returns the number of units that the last step ran, as a measure of its cost. Each object that is checked against
-    /// a budget counts as a unit.
+    /// Returns the number of units that the last step ran, as a measure of its cost. Each object that is checked
+    /// against a budget counts as a unit.
     pub fn units_run(&self) -> usize {
         self.units_run
     }

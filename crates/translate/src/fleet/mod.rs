@@ -252,7 +252,8 @@ pub(crate) fn named_by(settings: &Settings, object: &Object) -> Option<FleetName
 }
 
 impl ClusterState {
-    /// Returns every valid fleet with the workload of its pods, which is `None` for a fleet that only the settings name.
+    /// Returns every valid fleet with the workload of its pods, which is `None` for a fleet that only the settings
+    /// name.
     pub fn fleets(&self) -> BTreeMap<FleetName, Option<Workload>> {
         let declared = self.fleet_names().into_iter().filter_map(|name| {
             let object = self.proxy_fleet(&name);

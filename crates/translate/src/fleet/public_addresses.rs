@@ -11,7 +11,8 @@ use crate::cluster::ClusterState;
 use crate::model::Members;
 use crate::objects::{NamespacedName, Service, ServicePort};
 
-/// The maximum addresses and ports of a namespace, which bounds the work of each change. It exposes only its own others.
+/// The maximum addresses and ports of a namespace, which bounds the work of each change. It exposes only its own
+/// others.
 const ADDRESSES_MAX: usize = 10_000;
 
 /// Returns whether a Service exists and has a public address.

@@ -1,4 +1,5 @@
-//! A Gateway whose class names a ProxyFleetTemplate gets its own fleet, as far as the template's limits allow (ADR 0072).
+//! A Gateway whose class names a ProxyFleetTemplate gets its own fleet, as far as the template's limits allow (ADR
+//! 0072).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -58,7 +59,12 @@ fn template_of<'a>(cluster: &'a ClusterState, class: &str) -> Option<&'a Arc<Obj
     let Ok(Target::Template(name)) = class::select(cluster.settings(), class, cluster.gateway_class(class))? else {
         return None;
     };
-    let is_usable = |object: &&Arc<Object>| matches!(&***object, Object::FleetTemplate(template) if class::template_problem(template).is_none());
+    let is_usable = |object: &&Arc<Object>| {
+        matches!(
+            &***object,
+            Object::FleetTemplate(template) if class::template_problem(template).is_none()
+        )
+    };
     cluster.fleet_template_object(&name).filter(is_usable)
 }
 

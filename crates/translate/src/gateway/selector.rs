@@ -38,7 +38,10 @@ impl Namespaces {
             ("Selector", Some(selector)) => {
                 let (valid, invalid): (Vec<_>, Vec<_>) = selector.match_expressions.iter().cloned().partition(is_valid);
                 let message = invalid.first().map(|LabelRequirement { key, .. }| {
-                    format!("the requirement on {key:?} is invalid; use In or NotIn with values, or Exists or DoesNotExist without")
+                    format!(
+                        "the requirement on {key:?} is invalid; use In or NotIn with values, or Exists or \
+                         DoesNotExist without"
+                    )
                 });
                 (Namespaces::Selector(LabelSelector { match_expressions: valid, ..selector.clone() }), message)
             }
@@ -51,8 +54,8 @@ impl Namespaces {
         matches!(self, Namespaces::Selector(_))
     }
 
-    /// Returns whether an object in `own` admits `namespace`. `labels` returns `None` for an unknown Namespace, which no
-    /// selector matches, because `NotIn` would admit it.
+    /// Returns whether an object in `own` admits `namespace`. `labels` returns `None` for an unknown Namespace, which
+    /// no selector matches, because `NotIn` would admit it.
     pub(crate) fn admit(&self, own: &str, namespace: &str, labels: impl FnOnce() -> Option<StringMap>) -> bool {
         match self {
             Namespaces::None => false,

@@ -129,7 +129,8 @@ impl Search<'_> {
                     let names =
                         certificate.leaf.names.iter().take(5).map(Domain::as_str).collect::<Vec<_>>().join(", ");
                     let message = format!(
-                        "the certificate of Secret {secret} does not cover {domain} (it covers: {names}); another certificate is served"
+                        "the certificate of Secret {secret} does not cover {domain} (it covers: {names}); another \
+                         certificate is served"
                     );
                     let field = format!("spec.tls[{i}].secretName");
                     self.report(Finding::warning(reasons::CERTIFICATE_MISMATCH, field, message));
@@ -144,7 +145,8 @@ impl Search<'_> {
         }
         if let [first, _, ..] = &found[..] {
             let message = format!(
-                "several Secrets cover {domain}; clients get the first certificate that they support, starting with {first}"
+                "several Secrets cover {domain}; clients get the first certificate that they support, starting with \
+                 {first}"
             );
             self.report(Finding::note(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
         }

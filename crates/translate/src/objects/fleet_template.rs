@@ -31,8 +31,8 @@ pub struct FleetTemplateSpec {
     /// The pod template (core/v1 PodTemplateSpec), which the chart provides. Required in the template of a class.
     #[schemars(schema_with = "any_object")]
     pub pod: Option<Arc<Map<String, Value>>>,
-    /// The number of proxies. If unset, the Deployment starts with one and may be scaled by others. In the template of a
-    /// class, autoscaling overrides it. In the parameters of a Gateway, it turns autoscaling off for that Gateway.
+    /// The number of proxies. If unset, the Deployment starts with one and may be scaled by others. In the template of
+    /// a class, autoscaling overrides it. In the parameters of a Gateway, it turns autoscaling off for that Gateway.
     #[schemars(with = "u32", extend("format" = "int32"))]
     pub replicas: Option<u32>,
     /// The resources of the scalwsd container. Each value overrides that in the pod template.
@@ -50,8 +50,8 @@ pub struct FleetTemplateSpec {
     pub autoscaling: Option<Arc<Map<String, Value>>>,
     /// The Service that exposes the proxies.
     pub service: ServiceSettings,
-    /// A second Service for the same proxies, whose address is not published. It inherits nothing from the first or from
-    /// the Gateway. A load balancer is private only if its annotations or class make it so.
+    /// A second Service for the same proxies, whose address is not published. It inherits nothing from the first or
+    /// from the Gateway. A load balancer is private only if its annotations or class make it so.
     #[schemars(with = "ServiceSettings")]
     pub internal_service: Option<ServiceSettings>,
     /// What the owners of Gateways may ask for.

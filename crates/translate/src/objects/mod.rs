@@ -99,8 +99,8 @@ pub enum Object {
 }
 
 impl Object {
-    /// The size up to which the data of a Secret or ConfigMap counts against no budget, so that a certificate can always
-    /// be renewed.
+    /// The size up to which the data of a Secret or ConfigMap counts against no budget, so that a certificate can
+    /// always be renewed.
     pub const ORDINARY_DATA_BYTES: usize = 8 << 10;
 
     /// Decodes and validates an object.

@@ -37,7 +37,8 @@ pub struct ProxyFleetSpec {
         length(max = 16),
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"], "x-kubernetes-validations" = [
             {
-                "rule": "self.size() == 2 && self.exists_one(l, l.protocol == 'HTTP') && self.exists_one(l, l.protocol == 'HTTPS')",
+                "rule": "self.size() == 2 && self.exists_one(l, l.protocol == 'HTTP') && self.exists_one(l, \
+                     l.protocol == 'HTTPS')",
                 "message": "exactly one HTTP and one HTTPS listener are required",
             },
             {
@@ -66,7 +67,8 @@ pub struct ProxyFleetSpec {
         length(max = 16),
         inner(length(min = 1, max = 253)),
         extend("x-kubernetes-list-type" = "set", "x-kubernetes-validations" = [{
-            "rule": "self.all(a, isIP(a) || a.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$'))",
+            "rule": "self.all(a, isIP(a) || \
+                 a.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$'))",
             "message": "each must be an IP address or a DNS name in lower case",
         }]),
     )]

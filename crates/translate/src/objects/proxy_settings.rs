@@ -32,7 +32,8 @@ pub struct ProxySettings {
     /// Requests whose User-Agent contains a match of one of these regexes get 403 (`block-user-agents`).
     #[schemars(schema_with = "regexes")]
     pub blocked_user_agents: Vec<String>,
-    /// The allowed clients; an empty list allows all. The annotation of an Ingress replaces it (`whitelist-source-range`).
+    /// The allowed clients; an empty list allows all. The annotation of an Ingress replaces it
+    /// (`whitelist-source-range`).
     #[schemars(schema_with = "networks")]
     pub default_allow_source_ranges: Vec<Network>,
     /// Clients that get 403. The annotation of an Ingress replaces it (`denylist-source-range`).
@@ -130,24 +131,30 @@ pub struct GlobalAuth {
     pub response_headers: Vec<String>,
 }
 
-/// Permissions and limits of namespaces. By default none can weaken its security settings or add paths to another's host.
+/// Permissions and limits of namespaces. By default none can weaken its security settings or add paths to another's
+/// host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tenancy {
-    /// Which namespaces may own which hosts. A `host` entry comes first, and then the longest `domain`. Without an entry, a host belongs to the namespace that claimed it first.
+    /// Which namespaces may own which hosts. A `host` entry comes first, and then the longest `domain`. Without an
+    /// entry, a host belongs to the namespace that claimed it first.
     #[schemars(schema_with = "domain_assignments")]
     pub domains: Vec<DomainAssignment>,
     /// Refuse every host that no entry of `domains` matches, including the catch-all.
     pub require_assignment: bool,
-    /// RoutePolicies that apply to all Ingresses and routes of a domain, or to all routes of a Gateway. These are not served while the policy is missing or invalid.
+    /// RoutePolicies that apply to all Ingresses and routes of a domain, or to all routes of a Gateway. These are not
+    /// served while the policy is missing or invalid.
     #[schemars(schema_with = "required_policies")]
     pub required_policies: Vec<RequiredPolicy>,
     /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     pub cross_namespace_paths: bool,
-    /// Namespaces whose Ingresses may use ExternalName Services. One can point at another namespace's Service and so bypass its access control.
+    /// Namespaces whose Ingresses may use ExternalName Services. One can point at another namespace's Service and so
+    /// bypass its access control.
     #[schemars(schema_with = "namespaces")]
     pub external_names: Namespaces,
-    /// What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a CIDR. Tenants can send any request to these.
+    /// What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own
+    /// Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a
+    /// CIDR. Tenants can send any request to these.
     #[schemars(schema_with = "subrequest_targets")]
     pub subrequest_targets: Vec<String>,
     /// Namespaces that may set `proxy-ssl-verify: "off"`.
@@ -217,7 +224,8 @@ impl Namespaces {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Budget {
-    /// The budget for the objects of each namespace. The data that they refer to may cost half as much again. The newest objects that exceed it are rejected.
+    /// The budget for the objects of each namespace. The data that they refer to may cost half as much again. The
+    /// newest objects that exceed it are rejected.
     pub namespace_bytes: u64,
     /// Budgets for individual namespaces, which replace `namespaceBytes`.
     pub namespaces: BTreeMap<String, u64>,

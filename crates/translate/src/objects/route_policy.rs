@@ -277,7 +277,8 @@ pub struct PolicyRequestHeaders {
 pub struct PolicyRequestHeader {
     /// The name.
     pub name: String,
-    /// The value, with variables such as $host. $$ is a dollar sign. A value that expands to nothing removes the header.
+    /// The value, with variables such as $host. $$ is a dollar sign. A value that expands to nothing removes the
+    /// header.
     pub value: String,
 }
 

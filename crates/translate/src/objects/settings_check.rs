@@ -10,8 +10,8 @@ use super::crd::settings_schema;
 use super::settings_schema::RULES;
 use super::{BadSetting, FINDINGS_MAX, renamed_fields};
 
-/// Settings that fail closed, including their former names and those in ingress-nginx. Without the last four, every client has the address
-/// of the load balancer, which allow lists often contain.
+/// Settings that fail closed, including their former names and those in ingress-nginx. Without the last four, every
+/// client has the address of the load balancer, which allow lists often contain.
 const GUARDS: [&str; 20] = [
     "domains",
     "requireAssignment",

@@ -180,7 +180,8 @@ pub(super) fn subrequest_targets(_: &mut SchemaGenerator) -> Schema {
 }
 
 pub(super) fn retry_conditions(_: &mut SchemaGenerator) -> Schema {
-    let words = "error timeout invalid_header non_idempotent off http_403 http_404 http_429 http_500 http_502 http_503 http_504";
+    let words = "error timeout invalid_header non_idempotent off http_403 http_404 http_429 http_500 http_502 \
+         http_503 http_504";
     let words: Vec<&str> = words.split(' ').collect();
     json_schema!({ "type": "array", "minItems": 1, "maxItems": words.len(), "items": { "type": "string", "enum": words } })
 }

@@ -42,7 +42,10 @@ impl Object {
             }
             Object::Gateway(object) => {
                 // No budget covers a policy that no route uses.
-                let joins = matches!(&object.spec, GatewayObjectSpec::BackendTlsPolicy(spec) if spec.validation.ca_certificate_refs.len() > 1);
+                let joins = matches!(
+                    &object.spec,
+                    GatewayObjectSpec::BackendTlsPolicy(spec) if spec.validation.ca_certificate_refs.len() > 1
+                );
                 2 * length_of_spec(&object.spec)
                     + if joins { SecretFile::JOINED_BYTES_MAX } else { 0 }
                     + object.unknown.iter().map(|path| ENTRY_BYTES + path.len()).sum::<usize>()

@@ -61,9 +61,10 @@ impl ServiceInfo {
     /// Returns the target of an ExternalName Service that may not be used, and the reason.
     pub(crate) fn refused_external_name(&self, refuses_all: bool) -> Option<(&str, &'static str)> {
         let name = self.external.as_deref()?;
-        let of_fleet =
-            refuses_all.then_some(
-            "use a Service with endpoints, or ask the fleet owner to add this namespace to spec.settings.tenancy.externalNames");
+        let of_fleet = refuses_all.then_some(
+            "use a Service with endpoints, or ask the fleet owner to add this namespace to \
+             spec.settings.tenancy.externalNames",
+        );
         Some((name, address::refused_name(name).or(of_fleet)?))
     }
 

@@ -45,7 +45,8 @@ pub(super) fn fallback(spec: &ServiceSpec, cluster_ip: IpAddr, port: u16) -> Opt
     is_equivalent.then(|| (DerivedSet::Fallback, [SocketAddr::new(cluster_ip, port).to_string().into()].into()))
 }
 
-/// Returns one set per hinted zone and node. As in kube-proxy, a kind of hint counts only if every ready endpoint has it.
+/// Returns one set per hinted zone and node. As in kube-proxy, a kind of hint counts only if every ready endpoint has
+/// it.
 ///
 /// It is also ignored if it needs more than an equal share of [`HINTED_MAX`] among the Service's `ports`, or names more
 /// zones or nodes than there are endpoints, which Kubernetes never does.

@@ -6,7 +6,8 @@ use config::{BODY_BYTES_DEFAULT, ForwardAction};
 
 use crate::objects::RoutePolicySpec;
 
-/// The settings of one RoutePolicy or Ingress that become part of a route's action. `None` is a field that it does not set.
+/// The settings of one RoutePolicy or Ingress that become part of a route's action. `None` is a field that it does not
+/// set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ForwardSettings {
     /// The maximum size of a request body in bytes. 0 is unlimited.
@@ -18,7 +19,8 @@ impl ForwardSettings {
         ForwardSettings { body_bytes: spec.max_body_bytes }
     }
 
-    /// Applies all `levels` of a route, outermost first. A field that no level sets keeps the default of the route's API.
+    /// Applies all `levels` of a route, outermost first. A field that no level sets keeps the default of the route's
+    /// API.
     pub(crate) fn apply(levels: &[&ForwardSettings], forward: &mut ForwardAction) {
         // The smallest limit wins.
         let limits = levels.iter().filter_map(|level| level.body_bytes);

@@ -46,7 +46,10 @@ impl<'a> Referrer<'a> {
             one.group.is_empty() && one.kind == kind && one.name.as_deref().is_none_or(|name| *name == *to.name)
         };
         let grants = view.grants(namespace, &to.namespace).into_iter().filter(|grant| {
-            matches!(&grant.spec, GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source) && spec.to.iter().any(is_target))
+            matches!(
+                &grant.spec,
+                GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source) && spec.to.iter().any(is_target)
+            )
         });
         // An unknown field may restrict a grant.
         let fix = match grants.min_by_key(|grant| grant.unknown.len()).map(|grant| (grant, grant.unknown.first())) {

@@ -47,8 +47,8 @@ pub(crate) struct NamespacePolicies {
 }
 
 impl NamespacePolicies {
-    /// Lists the authentication and key URLs of the policies that have targets or are `in_filters` of routes or fleets, each for
-    /// its host and for the wildcard that covers it. An Ingress registers those of its policies itself.
+    /// Lists the authentication and key URLs of the policies that have targets or are `in_filters` of routes or fleets,
+    /// each for its host and for the wildcard that covers it. An Ingress registers those of its policies itself.
     pub(crate) fn find_auth_users(&mut self, in_filters: Option<&SmallMap<NamespacedName, u32>>) {
         for (key, Compilation { object, result, .. }) in &self.compilations {
             let Ok(compiled) = result else { continue };

@@ -60,8 +60,8 @@ impl Stages {
         budgets.max_by_key(|budget| (budget.fleet_bytes, budget.namespace_bytes))
     }
 
-    /// Runs [`Unit::Budget`](super::Unit::Budget). Returns the objects that were requested or whose result changed, and the
-    /// number of checks.
+    /// Runs [`Unit::Budget`](super::Unit::Budget). Returns the objects that were requested or whose result changed, and
+    /// the number of checks.
     ///
     /// The settings are its only declared read. A change of data reaches it through [`Stages::scopes_of_namespaces`].
     pub(crate) fn admit(

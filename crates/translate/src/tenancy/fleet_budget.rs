@@ -1,8 +1,8 @@
 //! The budget of a fleet bounds the sum of its namespaces (ADR 0098).
 //!
 //! Ranking all objects by age would let an old object grow at the expense of other namespaces. So an object enters the
-//! [`Admission`] of its namespace only if the fleet has room when it arrives or grows, and waits otherwise. No object is
-//! ever removed for another. Which objects wait depends on the order of changes, so the cluster state records it.
+//! [`Admission`] of its namespace only if the fleet has room when it arrives or grows, and waits otherwise. No object
+//! is ever removed for another. Which objects wait depends on the order of changes, so the cluster state records it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,8 @@
 //! `claims` and `port_claims` index the claims of Ingresses and of the Gateway API. `owner` gives a host to one of the
 //! namespaces that `domains` allows. `port_owner` then applies the grants of that owner on each port.
 //! `required_policies` finds the RoutePolicies that the fleet demands.
-//! `cost` estimates the memory of an object, `admission` applies the budget of a namespace, and `fleet_budget` the total.
+//! `cost` estimates the memory of an object, `admission` applies the budget of a namespace, and `fleet_budget` the
+//! total.
 
 pub(crate) mod admission;
 pub(crate) mod claims;

@@ -261,7 +261,8 @@ impl<'a> Contest<'a> {
         self.grants.is_trusted(id.namespace()) || self.grants.shares_with(id.namespace(), listener.mode.is_stream())
     }
 
-    /// A non-owner cannot move a name to another listener, whose wider routes would then get the requests of a wildcard.
+    /// A non-owner cannot move a name to another listener, whose wider routes would then get the requests of a
+    /// wildcard.
     fn admits_routes(&self, group: &RouteGroup) -> bool {
         let namespace = &*group.namespace;
         let is_delegate =

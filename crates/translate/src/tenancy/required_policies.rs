@@ -17,8 +17,8 @@ pub(crate) fn all(tenancy: &Tenancy) -> impl Iterator<Item = NamespacedName> {
     select(tenancy, |_| true)
 }
 
-/// Returns the policies for a host. If its object `has_backends`, a wildcard or catch-all also gets those of the domains
-/// that it covers, because it serves their requests when nothing else does.
+/// Returns the policies for a host. If its object `has_backends`, a wildcard or catch-all also gets those of the
+/// domains that it covers, because it serves their requests when nothing else does.
 pub(crate) fn of_host(tenancy: &Tenancy, host: &Domain, has_backends: bool) -> impl Iterator<Item = NamespacedName> {
     select(tenancy, move |entry| {
         let Some(domain) = &entry.domain else { return false };

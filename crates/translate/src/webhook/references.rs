@@ -143,7 +143,8 @@ impl Lookup {
     pub(super) fn faults(&self) -> impl Iterator<Item = Finding> {
         self.forbidden_hosts.iter().map(|(key, field)| {
             let message = format!(
-                "the fleet's tenancy.domains does not assign {} to this namespace; use another host, or ask the fleet owner",
+                "the fleet's tenancy.domains does not assign {} to this namespace; use another host, or ask the fleet \
+                 owner",
                 key.describe()
             );
             Finding::warning(reasons::HOST_CONFLICT, field.to_string(), message)

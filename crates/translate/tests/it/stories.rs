@@ -7,7 +7,8 @@
 //! - `secrets`, `configMaps`: values; `CERTIFICATE` and `KEY` are replaced by a generated pair, and `CA` by a
 //!   certificate without names.
 //! - `fleet` (`spec.settings`), `ingresses` (short form, annotations without prefix) and `objects` (manifests).
-//! - `gatewayApi`: specs, also of RoutePolicies, by `Kind/namespace/name`, each optionally with the day on which it was `created`.
+//! - `gatewayApi`: specs, also of RoutePolicies, by `Kind/namespace/name`, each optionally with the day on which it was
+//!   `created`.
 //! - `inCluster`: there are no built-in classes, and ports are not opened on request.
 //!
 //! Each part of `expect` must match exactly, and unlisted findings fail. `actions`, `resources` and `needs` match

@@ -74,7 +74,8 @@ fn target(path: &[String], kinds: &Kinds) -> Option<Target> {
         ["apis", group, version, rest @ ..] => (*group, *version, rest),
         _ => return None,
     };
-    // `namespaces/NAME/RESOURCE` is in a namespace; `namespaces/NAME` and `namespaces/NAME/status` are about the namespace.
+    // `namespaces/NAME/RESOURCE` is in a namespace; `namespaces/NAME` and `namespaces/NAME/status` are about the
+    // namespace.
     let (namespace, rest) = match rest {
         ["namespaces", namespace, inner @ ..] if !matches!(inner, [] | ["status" | "finalize"]) => (*namespace, inner),
         _ => ("", rest),

@@ -9,7 +9,8 @@ use e2e::process::{ChildGuard, program};
 
 use crate::stats::median_of;
 
-/// Repeats this program's command line `pairs` times with the binaries in `baseline`, and as often with the current ones.
+/// Repeats this program's command line `pairs` times with the binaries in `baseline`, and as often with the current
+/// ones.
 pub(crate) fn compare(baseline: &Path, pairs: u16) -> Result<()> {
     let current = program("scalws-controller")?;
     let sides = [("baseline", baseline), ("current", current.parent().context("no parent directory")?)];

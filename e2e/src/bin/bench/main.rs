@@ -25,7 +25,8 @@ use clap::{Parser, Subcommand};
 struct Cli {
     #[command(subcommand)]
     what: What,
-    /// Compare with the release binaries of another commit in this directory. `proxy` and `overload` also accept the path of a scalwsd
+    /// Compare with the release binaries of another commit in this directory. `proxy` and `overload` also accept the
+    /// path of a scalwsd
     #[arg(long, global = true, value_name = "DIR")]
     baseline: Option<PathBuf>,
     /// How often --baseline runs the whole benchmark with each set of binaries, in turn; use it with `--rounds 1`

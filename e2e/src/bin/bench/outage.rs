@@ -63,7 +63,9 @@ fn print_rows(name: &str, outcomes: &[Outcome]) {
     }
     for (index, (what, _)) in steps.iter().enumerate() {
         let mut samples = Samples::default();
-        outcomes.iter().for_each(|outcome| samples.add(outcome.times[index].1));
+        for outcome in outcomes.iter() {
+            samples.add(outcome.times[index].1);
+        }
         println!(
             "{counts} {what} | {:.2} | {:.2} |",
             samples.median().as_secs_f64(),

@@ -88,7 +88,8 @@ fn save(dir: &Path, name: &str, svg: &str) -> Result<()> {
     written.with_context(|| format!("--plots: failed to write {}", path.display()))
 }
 
-/// A chart of horizontal bars, labeled with their values. Each group is scaled so that its first bar has the same length.
+/// A chart of horizontal bars, labeled with their values. Each group is scaled so that its first bar has the same
+/// length.
 pub(crate) struct Bars<'a> {
     pub(crate) title: String,
     /// The name of each bar in a group.

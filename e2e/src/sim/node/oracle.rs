@@ -79,7 +79,9 @@ impl Node {
                 Some((key.to_string(), mark_of_body(&stored.body)?))
             })
             .collect();
-        marks.into_iter().for_each(|(what, mark)| self.mark(what, mark));
+        for (what, mark) in marks.into_iter() {
+            self.mark(what, mark);
+        }
         let runs = resources.iter().map(|(key, stored)| (key, &stored.body)).eq(self.proxy.state.iter());
         assert!(runs, "{} acknowledged {version}, but its proxy runs something else", self.name);
         let first = *readings.roots.entry((self.fleet, version)).or_insert(root);

@@ -1,4 +1,5 @@
-//! These tests run the scripts in `e2e/clients`. Each scenario starts its own server on port 9000 and reaches it as `localhost`.
+//! These tests run the scripts in `e2e/clients`. Each scenario starts its own server on port 9000 and reaches it as
+//! `localhost`.
 
 use std::path::Path;
 

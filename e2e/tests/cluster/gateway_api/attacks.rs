@@ -1,8 +1,8 @@
 //! Lists the attacks that the `privileges` test tries, in YAML.
 
 /// Attacks by the controller's account on a valid object: its kind, a part of the policy's message, and the fields to
-/// set. `POD` abbreviates the pod's spec, `AGENT` its second container and `META` its metadata. The kind `Internal` is the
-/// internal Service.
+/// set. `POD` abbreviates the pod's spec, `AGENT` its second container and `META` its metadata. The kind `Internal` is
+/// the internal Service.
 pub(super) const ATTACKS: &str = r#"
 - [Deployment, image, {AGENT/image: evil}]
 - [Deployment, command, {AGENT/command: [sh]}]

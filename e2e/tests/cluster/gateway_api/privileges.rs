@@ -1,4 +1,5 @@
-//! Neither the owner of a Gateway nor a thief of the controller's token can gain privileges through a fleet per Gateway.
+//! Neither the owner of a Gateway nor a thief of the controller's token can gain privileges through a fleet per
+//! Gateway.
 
 use std::path::Path;
 use std::time::Duration;
@@ -136,7 +137,8 @@ fn the_controller_cannot_deviate(plane: &ControlPlane, objects: &[&Value]) -> Re
         }
         let created = create_copy(plane, &object, UNUSED);
         ensure!(is_denied(&created, &reason), "creating a {kind} with {fields}: {created:?}");
-        // The selector of a Deployment and the class of a Service are immutable, so such updates do not reach the policy.
+        // The selector of a Deployment and the class of a Service are immutable, so such updates do not reach the
+        // policy.
         if (&*kind, &*reason) != ("Deployment", "selector") && fields.get("/spec/loadBalancerClass").is_none() {
             let updated = overwrite(plane, &object);
             ensure!(is_denied(&updated, &reason), "updating a {kind} with {fields}: {updated:?}");

@@ -48,7 +48,8 @@ fn scalars(pointer: &str, value: &Value) -> Vec<(String, Value)> {
     }
 }
 
-/// Checks that `T` keeps every field of one CRD in every bundle. Returns the fields of `T`, and whether a schema has each.
+/// Checks that `T` keeps every field of one CRD in every bundle. Returns the fields of `T`, and whether a schema has
+/// each.
 fn compare<T: Serialize + DeserializeOwned>(crds: &[(&str, Value)], kind: &str) -> Result<Vec<(Field, bool)>> {
     let mut specs = Vec::new();
     for (bundle, crd) in crds.iter().filter(|(_, crd)| crd["spec"]["names"]["kind"] == kind) {

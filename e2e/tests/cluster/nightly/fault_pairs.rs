@@ -64,14 +64,15 @@ struct Round {
 /// When failures are expected, from the start of the round.
 #[derive(Debug, Default)]
 struct Windows {
-    /// From the first kill of `scalwsd`, or of a container of the last ready proxy pod, until every proxy pod is ready again.
+    /// From the first kill of `scalwsd`, or of a container of the last ready proxy pod, until every proxy pod is ready
+    /// again.
     proxy_down: Option<(Instant, Instant)>,
     /// From cutting a node off until its pods are out of their Services.
     node_unnoticed: Option<(Instant, Instant)>,
 }
 
-/// Stops kube-apiserver, and kube-controller-manager too, which in production exits when it cannot renew its Lease. Left
-/// running, it would miss heartbeats while its watches back off, and mark healthy nodes as lost.
+/// Stops kube-apiserver, and kube-controller-manager too, which in production exits when it cannot renew its Lease.
+/// Left running, it would miss heartbeats while its watches back off, and mark healthy nodes as lost.
 fn stop_control_plane(plane: &ControlPlane) -> Result<Undo<'_>> {
     let undo = Undo::new(|| {
         plane.start_again(Component::ApiServer)?;
@@ -213,7 +214,8 @@ fn run_round(installation: &Installation, pair: Pair, rng: &mut StdRng, tally: &
     let failovers = installation.leader().map_or(0, |leader| leader.transitions.abs_diff(round.leader.transitions));
     tally.rounds += 1;
     tally.failovers += failovers;
-    // Replacing restarted pods must not fail a request through the Service. The direct client would keep using a deleted pod.
+    // Replacing restarted pods must not fail a request through the Service. The direct client would keep using a
+    // deleted pod.
     let stop = |traffic: Traffic| (traffic.began(), traffic.stop());
     let direct: Vec<_> = clients.drain(1..).map(stop).collect();
     let settled = installation.settle();

@@ -67,9 +67,10 @@ impl App {
         let backend = json!({ "service": { "name": name, "port": { "number": 80 } } });
         let http = json!({ "paths": [{ "path": self.path, "pathType": "Prefix", "backend": backend }] });
         let rules: Vec<_> = self.hosts.iter().map(|host| json!({ "host": host, "http": http })).collect();
-        let annotations = match self.has_snippet {
-            true => json!({ "nginx.ingress.kubernetes.io/server-snippet": "return 200;" }),
-            false => json!({}),
+        let annotations = if self.has_snippet {
+            json!({ "nginx.ingress.kubernetes.io/server-snippet": "return 200;" })
+        } else {
+            json!({})
         };
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": [
             { "apiVersion": "v1", "kind": "Service", "metadata": { "name": name }, "spec": { "ports": [{ "name": "http", "port": 80 }] } },

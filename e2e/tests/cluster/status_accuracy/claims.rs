@@ -56,9 +56,12 @@ fn claims<'a>(
 
 /// Returns whether exactly the app's current routes lead to its endpoint.
 fn is_served(app: &App, targets: &[(&str, &str)], responses: &[String]) -> bool {
-    targets.iter().zip(responses).all(|((host, path), returned)| match app.hosts.contains(host) && app.path == *path {
-        true => *returned == app.endpoint(),
-        false => !app.addresses().contains(returned),
+    targets.iter().zip(responses).all(|((host, path), returned)| {
+        if app.hosts.contains(host) && app.path == *path {
+            *returned == app.endpoint()
+        } else {
+            !app.addresses().contains(returned)
+        }
     })
 }
 

@@ -43,7 +43,8 @@ fn addresses_follow(fixture: &mut AuditFixture) -> Result<()> {
     Ok(())
 }
 
-/// Agents come and go, `app-0` changes its class, the Service of `app-1` its port, and another controller fights for `app-2`.
+/// Agents come and go, `app-0` changes its class, the Service of `app-1` its port, and another controller fights for
+/// `app-2`.
 fn everything_flaps(fixture: &mut AuditFixture) -> Result<()> {
     const FLAPS: u32 = 40;
     let (began, before, mut visitors) = (Instant::now(), fixture.asked("")?.count(), None);

@@ -103,7 +103,9 @@ fn until_stored(fixture: &mut AuditFixture, count: usize, reason: &str) -> Resul
 fn count_writes(fixture: &mut AuditFixture, count: usize, kills: usize) -> Result<()> {
     let mut written: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     let (done, others): (Vec<_>, Vec<_>) = fixture.asked(STORM)?.partition(|entry| entry.code < 300);
-    done.iter().for_each(|entry| *written.entry((&entry.name, &entry.what)).or_default() += 1);
+    for entry in done.iter() {
+        *written.entry((&entry.name, &entry.what)).or_default() += 1;
+    }
     for ((name, what), writes) in written {
         let stays_ours = name[STORM.len()..].parse::<usize>()?.is_multiple_of(2);
         let transitions = match (what, stays_ours) {

@@ -133,7 +133,9 @@ fn acknowledge(
         // Acknowledge without applying anything.
         Behavior::Lies => Some(applied(root)),
         _ => {
-            transfer.into_iter().for_each(|transfer| stored.apply(transfer));
+            for transfer in transfer.into_iter() {
+                stored.apply(transfer);
+            }
             Some(applied(stored.tree.root()))
         }
     }

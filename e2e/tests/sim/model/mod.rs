@@ -170,8 +170,8 @@ mod nightly {
         holds("settles", bounds, true, &["a failover", "a late write is in flight"]);
     }
 
-    /// A known limitation: an epoch can repeat if the Lease is deleted and no running controller has seen it. An agent that
-    /// knows the epoch then makes the leader skip past it.
+    /// A known limitation: an epoch can repeat if the Lease is deleted and no running controller has seen it. An agent
+    /// that knows the epoch then makes the leader skip past it.
     #[test]
     fn deleting_the_lease_can_repeat_an_epoch_but_no_agent_rolls_back() {
         let bounds = Bounds { agents: 1, deletion: true, ..BOUNDS };

@@ -44,7 +44,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the default limits, with unauthenticated connections restricted to an eighth of `open_files` (RLIMIT_NOFILE).
+    /// Returns the default limits, with unauthenticated connections restricted to an eighth of `open_files`
+    /// (RLIMIT_NOFILE).
     pub fn for_open_files(open_files: usize) -> Limits {
         let default = Limits::default();
         Limits { unauthenticated: default.unauthenticated.min(open_files / 8), ..default }
@@ -99,8 +100,8 @@ impl Connected for Connection {
 
 impl Connection {
     /// Returns `poll` unless the connection was aborted. Checks whenever `poll` is pending, which registers the waker,
-    /// and periodically for a peer that never stops sending. Writes check too, because HTTP/2 stops reading while a peer
-    /// blocks them.
+    /// and periodically for a peer that never stops sending. Writes check too, because HTTP/2 stops reading while a
+    /// peer blocks them.
     fn check_aborted<T>(&mut self, context: &mut Context<'_>, poll: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         self.polls += 1;
         if poll.is_pending() || self.polls >= ABORT_CHECK_INTERVAL {

@@ -184,7 +184,8 @@ impl<H: SessionHandler> Driver<H> {
         Ok(())
     }
 
-    /// Reads from and writes to the socket until the connection closes. Further requests are dropped, which resets them.
+    /// Reads from and writes to the socket until the connection closes. Further requests are dropped, which resets
+    /// them.
     fn poll_connection(&self, http2: &mut Http2) -> Poll<()> {
         while let Some(Ok(_)) = ready!(http2.poll_accept(&mut Context::from_waker(&self.connection_waker))) {}
         Poll::Ready(())

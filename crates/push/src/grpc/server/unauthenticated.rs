@@ -1,7 +1,7 @@
 //! Bounds the unauthenticated connections of a listener by evicting existing ones, never by refusing new ones.
 //!
-//! Any limit that refuses connections can be filled by an attacker, who may share an address with the agents or have many
-//! addresses. With eviction, holding connections open achieves nothing (decision 0067).
+//! Any limit that refuses connections can be filled by an attacker, who may share an address with the agents or have
+//! many addresses. With eviction, holding connections open achieves nothing (decision 0067).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -73,8 +73,8 @@ impl Pool {
         Pool { table: Arc::default(), permits: Arc::new(Semaphore::new(capacity.max(1))) }
     }
 
-    /// Admits a connection. If the pool is full, evicts another and waits until its [`Slot`] is dropped, so the capacity
-    /// also bounds file descriptors.
+    /// Admits a connection. If the pool is full, evicts another and waits until its [`Slot`] is dropped, so the
+    /// capacity also bounds file descriptors.
     pub async fn admit(&mut self, source: IpAddr) -> Slot {
         if self.permits.available_permits() == 0 {
             self.table.lock().evict();
@@ -100,8 +100,8 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// Runs `future` until it completes, or returns `None` when the connection is evicted. The caller must then close the
-    /// connection and drop the slot.
+    /// Runs `future` until it completes, or returns `None` when the connection is evicted. The caller must then close
+    /// the connection and drop the slot.
     pub async fn unless_evicted<F: Future>(&self, future: F) -> Option<F::Output> {
         tokio::select! {
             biased;

@@ -128,11 +128,10 @@ fn versions(overview: &Overview) -> Finding {
     let are_equal = overview.version == own && proxies.iter().all(|version| *version == own);
     let proxies = if proxies.is_empty() { "unknown".to_owned() } else { Vec::from_iter(proxies).join(" and ") };
     let message = format!("controller {}, proxies {proxies}, scalwsctl {own}", overview.version);
-    match are_equal {
-        true => check.ok(message),
-        false => {
-            check.warning(message, "adjacent releases are compatible; finish this upgrade before starting another")
-        }
+    if are_equal {
+        check.ok(message)
+    } else {
+        check.warning(message, "adjacent releases are compatible; finish this upgrade before starting another")
     }
 }
 

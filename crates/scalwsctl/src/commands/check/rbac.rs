@@ -60,7 +60,8 @@ fn is_cluster_scoped(resource: &str) -> bool {
     matches!(resource, "namespaces" | "tokenreviews" | "ingressclasses" | "gatewayclasses" | "gatewayclasses/status")
 }
 
-/// Builds a SubjectAccessReview `spec` with this installation's resource names. `scope` is a namespace, or `None` for all.
+/// Builds a SubjectAccessReview `spec` with this installation's resource names. `scope` is a namespace, or `None` for
+/// all.
 fn review(installation: &Installation, scope: Option<&str>, rule: &Value, resource: &str, verb: &str) -> Value {
     let namespace = &installation.namespace;
     let account = installation.deployment["spec"]["template"]["spec"]["serviceAccountName"].as_str();

@@ -1,4 +1,5 @@
-//! Finds the unknown fields, kinds, classes and annotation prefixes that translation ignores, and that are probably typos.
+//! Finds the unknown fields, kinds, classes and annotation prefixes that translation ignores, and that are probably
+//! typos.
 
 use config::text::sanitize;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret, Service};

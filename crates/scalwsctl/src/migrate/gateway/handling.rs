@@ -10,8 +10,8 @@ use config::{
 };
 use http::HeaderMap;
 use router::{
-    Access, AccessRules, CanaryDecision, CanaryRule, Check, CheckedRequest, Fragment, IncomingRequest, MatchedRoute,
-    RequestInfo, Verdict,
+    Access, AccessRules, CanaryDecision, CanaryRule, Check, CheckedRequest, EarlyResponse, Fragment, IncomingRequest,
+    MatchedRoute, RequestInfo,
 };
 use translate::GATEWAY_LISTENER;
 
@@ -102,14 +102,14 @@ fn backend(pool: &PoolName) -> String {
     format!("{}/{}:{}", pool.namespace, pool.service, pool.port)
 }
 
-impl From<Verdict> for Outcome {
-    fn from(verdict: Verdict) -> Outcome {
-        let status = verdict.status().as_u16();
-        match verdict {
-            Verdict::HealthCheck | Verdict::NoHost | Verdict::NoRoute => Outcome::NoRoute,
-            Verdict::NoHttps => Outcome::Closed,
-            Verdict::ToHttps { .. } => Outcome::ToHttps(status),
-            _ => verdict.location().map_or(Outcome::Status(status), |url| Outcome::Redirect(status, url.to_owned())),
+impl From<EarlyResponse> for Outcome {
+    fn from(early: EarlyResponse) -> Outcome {
+        let status = early.status().as_u16();
+        match early {
+            EarlyResponse::HealthCheck | EarlyResponse::NoHost | EarlyResponse::NoRoute => Outcome::NoRoute,
+            EarlyResponse::NoHttps => Outcome::Closed,
+            EarlyResponse::ToHttps { .. } => Outcome::ToHttps(status),
+            _ => early.location().map_or(Outcome::Status(status), |url| Outcome::Redirect(status, url.to_owned())),
         }
     }
 }
@@ -182,7 +182,7 @@ impl Handler<'_> {
         self.handling.source = FragmentName::from_name(found.fragment.name()).ok().map(|name| name.source);
         let route = match resources.route(found.fragment.name(), found.claim) {
             Some(route) if found.built => route,
-            _ => return Err(Verdict::RouteNotLive.into()),
+            _ => return Err(EarlyResponse::RouteNotLive.into()),
         };
         let info = RequestInfo {
             client: Ipv4Addr::LOCALHOST.into(),
@@ -234,7 +234,7 @@ impl Handler<'_> {
 
     fn stream_policies(&mut self, names: &[PolicyName]) -> Result<(), Outcome> {
         for name in names {
-            self.configuration.policy(name).ok_or(Verdict::PolicyNotLive)?;
+            self.configuration.policy(name).ok_or(EarlyResponse::PolicyNotLive)?;
             self.record_access(name);
         }
         Ok(())
@@ -268,7 +268,9 @@ impl Handler<'_> {
                 CanaryDecision::Canary => (1, 1),
                 CanaryDecision::Weighted { weight, total } => (weight, total),
             };
-            weights.iter_mut().for_each(|(_, main)| *main = total.saturating_sub(weight));
+            for (_, main) in weights.iter_mut() {
+                *main = total.saturating_sub(weight);
+            }
             weights.push((&canary.pool, weight));
         }
         let total: u64 = weights.iter().map(|(_, weight)| u64::from(*weight)).sum();

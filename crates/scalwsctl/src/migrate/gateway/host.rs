@@ -113,7 +113,9 @@ impl HostBuilder<'_> {
             self.rules.output.awaiting_certificate.insert(self.id(ObjectKind::Gateway, &gateway));
         }
         self.routes(&gateway, http, https);
-        passthrough.iter().for_each(|pool| self.tls_route(&gateway, pool));
+        for pool in passthrough.iter() {
+            self.tls_route(&gateway, pool);
+        }
         self.remarks();
         Ok(())
     }
@@ -294,7 +296,8 @@ impl HostBuilder<'_> {
     fn remarks(&mut self) {
         let settings = self.input.settings;
         if settings.global_auth.is_some() || settings.has_address_lists() {
-            let message = "the fleet's address lists and globalAuth apply before the redirect to HTTPS, and a RoutePolicy \
+            let message = "the fleet's address lists and globalAuth apply before the redirect to HTTPS, and a \
+                 RoutePolicy \
                            never replaces them";
             self.rules.output.differs(self.first, ACCESS, message);
         }

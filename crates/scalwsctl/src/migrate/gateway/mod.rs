@@ -1,8 +1,8 @@
 //! Converts Ingresses and TCP and UDP services to the Gateway API.
 //!
 //! The input of `--to gateway` is the translated configuration of each host, so aliases, canaries, conflicts and the
-//! fleet's defaults are already resolved. `host`, `paths`, `rule` and `policy` turn it into objects. `groups` translates
-//! those again, and `compare` routes generated requests through both configurations.
+//! fleet's defaults are already resolved. `host`, `paths`, `rule` and `policy` turn it into objects. `groups`
+//! translates those again, and `compare` routes generated requests through both configurations.
 
 mod annotations;
 mod compare;
@@ -38,7 +38,8 @@ pub(super) use streams::streams;
 /// The topic of the remarks on Ingresses that are kept, and on all routes.
 const GATEWAY: &str = "gateway";
 
-const ALL_ROUTES: &str = "routes stream request bodies, are not retried after a timeout, and keep a trailing slash when \
+const ALL_ROUTES: &str = "routes stream request bodies, are not retried after a timeout, and keep a trailing slash \
+     when \
     they redirect to HTTPS; an ambiguous spelling of a path with a redirect or rewrite may get 400; the fleet's defaults \
     for timeouts, buffers, load balancing and error pages do not apply to routes";
 
@@ -86,9 +87,9 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acm
             let needed = output.objects.iter().filter(|(_, (_, ingresses))| ingresses.contains(key));
             plan.ingresses.remove(key);
             plan.replaced.insert(key.clone(), needed.map(|(id, _)| id.clone()).collect());
-            annotations::not_carried_over(ingress, nginx.prefix())
-                .into_iter()
-                .for_each(|remark| plan.remark(key, remark));
+            for remark in annotations::not_carried_over(ingress, nginx.prefix()).into_iter() {
+                plan.remark(key, remark);
+            }
         }
         let differences = group.differences.into_iter().map(|((key, _), remark)| (key, remark));
         output.remarks.into_iter().chain(differences).for_each(|(key, remark)| plan.remark(&key, remark));

@@ -52,7 +52,8 @@ pub(in crate::migrate) fn streams(inventory: &Inventory, nginx: &Nginx, plan: &m
                     ports.push(json!({ "port": stream.port, "protocol": protocol }));
                     plan.objects.extend(objects(&stream, protocol, kind));
                     let message = format!(
-                        "port {key} becomes a Gateway and a {kind} in namespace {}, which --write writes; they need the \
+                        "port {key} becomes a Gateway and a {kind} in namespace {}, which --write writes; they need \
+                         the \
                          Gateway API CRDs{}",
                         stream.service.namespace,
                         stream.caveats.concat()
@@ -95,7 +96,8 @@ fn parse(
     }
     if has_flag(0) && settings.proxy_protocol_source_ranges.is_empty() {
         return Err(
-            "it expects a PROXY protocol header; set fleet.settings.proxyProtocolSourceRanges, which applies to all TCP ports"
+            "it expects a PROXY protocol header; set fleet.settings.proxyProtocolSourceRanges, which applies to all \
+             TCP ports"
                 .to_owned(),
         );
     }

@@ -75,7 +75,9 @@ struct Converted {
 /// Converts `objects`, with the [`SERVICES`] in the namespaces `a` and `b`.
 fn convert(objects: &[Value]) -> Converted {
     let mut inventory = Inventory::default();
-    objects.iter().for_each(|object| inventory.add(object.clone()));
+    for object in objects.iter() {
+        inventory.add(object.clone());
+    }
     for (namespace, name) in ["a", "b"].into_iter().flat_map(|namespace| SERVICES.map(|name| (namespace, name))) {
         let metadata = json!({"namespace": namespace, "name": name, "labels": {"kubernetes.io/service-name": name}});
         let ports = json!([{"name": "http", "port": 80}, {"name": "dns", "port": 53, "protocol": "UDP"}]);

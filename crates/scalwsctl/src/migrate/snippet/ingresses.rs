@@ -237,7 +237,9 @@ impl<'a> Converter<'a> {
             let text = "its headers now replace the snippet's Access-Control-* headers";
             remarks.push(Remark::new(Compatibility::Differs, "enable-cors", text));
         }
-        remarks.into_iter().for_each(|remark| plan.remark(key, remark));
+        for remark in remarks.into_iter() {
+            plan.remark(key, remark);
+        }
     }
 
     /// Adds the policy and the changed Ingress to `plan`. The Ingress keeps its snippets for ingress-nginx.

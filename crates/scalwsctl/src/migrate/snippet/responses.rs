@@ -84,7 +84,8 @@ pub(super) fn of_rewrite(
         [regex, target, "permanent"] => (regex, target, 301),
         [regex, target, "redirect"] => (regex, target, 302),
         [regex, target] | [regex, target, "break" | "last"] if is_absolute(target) => (regex, target, 302),
-        // Clients of these well-known URIs follow redirects (RFC 6415 section 2, RFC 6764 section 5, RFC 7033 section 4.2).
+        // Clients of these well-known URIs follow redirects (RFC 6415 section 2, RFC 6764 section 5, RFC 7033 section
+        // 4.2).
         [regex, target] | [regex, target, "break" | "last"] if is_discovery(regex) && !target.contains('$') => {
             out.differences.insert(directive.describe("the well-known URI is now redirected with 307"));
             when.push(json!({ "path": { "regex": [conditions::regex(directive, regex, false)?] } }));

@@ -1,4 +1,5 @@
-//! Tests what is not converted and what `--write` produces. The comparison with nginx is in `e2e/tests/cluster/ingress`.
+//! Tests what is not converted and what `--write` produces. The comparison with nginx is in
+//! `e2e/tests/cluster/ingress`.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +49,9 @@ struct Output {
 impl Output {
     fn of(objects: &[Value], arguments: &MigrateArguments) -> Output {
         let mut inventory = Inventory::default();
-        objects.iter().for_each(|object| inventory.add(object.clone()));
+        for object in objects.iter() {
+            inventory.add(object.clone());
+        }
         let nginx = Nginx::find(&inventory, arguments).unwrap();
         let plan = convert(&inventory, &nginx, arguments, None);
         let report = assess(&inventory, &nginx, &plan, false).unwrap();
@@ -310,7 +313,9 @@ fn pasting_the_lines_of_the_decisions_resolves_them() {
     extend(&mut settings["tenancy"], &unverified[1]["fleet"]["settings"]["tenancy"]);
     extend(&mut input[0]["metadata"]["annotations"], &unverified[0]);
     let mut inventory = Inventory::default();
-    input.into_iter().for_each(|object| inventory.add(object));
+    for object in input.into_iter() {
+        inventory.add(object);
+    }
     let nginx = Nginx::find(&inventory, &writing()).unwrap();
     let report = assess(&inventory, &nginx, &convert(&inventory, &nginx, &writing(), Some(settings)), false).unwrap();
     assert_eq!((report.exit_code(false), report.decisions.len()), (0, 0), "{report:?}");

@@ -66,7 +66,8 @@ pub async fn open(address: SocketAddr, owner: Owner) -> io::Result<JoinHandle<()
     }))
 }
 
-/// As [`open`], but responds to each datagram with one of JSON that names the endpoint and the number of bytes received.
+/// As [`open`], but responds to each datagram with one of JSON that names the endpoint and the number of bytes
+/// received.
 ///
 /// # Errors
 /// Fails if the address cannot be bound.

@@ -7,7 +7,7 @@ use config::{ExtAuthz, Piece, Template};
 use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use router::{RequestInfo, Verdict};
+use router::{EarlyResponse, RequestInfo};
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
 use super::{AuthOutput, External, Service, TIMEOUT, failed, sanitized_headers};
@@ -36,7 +36,7 @@ impl External {
     ) -> Result<(), Denial> {
         let Service::Pool(Some(pool)) = &self.service else { return Err(failed("the service's pool is not live")) };
         // The service may compare paths literally, so it must admit each one that a backend could serve.
-        let paths = router::paths_to_authorize(incoming.info.path).ok_or(Verdict::TooManyInterpretations)?;
+        let paths = router::paths_to_authorize(incoming.info.path).ok_or(EarlyResponse::TooManyInterpretations)?;
         let length = body.length();
         let body = match settings.body_bytes {
             0 => Bytes::new(),

@@ -141,7 +141,8 @@ impl Engine {
         }
     }
 
-    /// Returns the units of a fleet's Ingresses, routes and hosts. A class that left the fleet has queued its own Ingresses.
+    /// Returns the units of a fleet's Ingresses, routes and hosts. A class that left the fleet has queued its own
+    /// Ingresses.
     fn readers_of_fleet(&self, name: &FleetName) -> Vec<Unit> {
         let mut readers = vec![Unit::Budget(BudgetScope::of(name))];
         let classes = class_reads(&self.cluster, name);

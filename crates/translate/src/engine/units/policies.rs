@@ -22,7 +22,8 @@ impl Engine {
         }
     }
 
-    /// Records which policies the filters of a route name or a fleet requires, because the URLs of those are reserved on shared hosts.
+    /// Records which policies the filters of a route name or a fleet requires, because the URLs of those are reserved
+    /// on shared hosts.
     pub(super) fn replace_filter_policies(&mut self, old: &BTreeSet<NamespacedName>, new: &BTreeSet<NamespacedName>) {
         for key in old.symmetric_difference(new) {
             let is_named = |engine: &Engine| {

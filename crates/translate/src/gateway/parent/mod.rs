@@ -190,7 +190,8 @@ fn shared_addresses(
     if asked != gateway_types::Infrastructure::default() {
         if !is_local {
             let message = format!(
-                "the Gateway would be served at the addresses of ProxyFleet {fleet}, which ignores this field; remove it, \
+                "the Gateway would be served at the addresses of ProxyFleet {fleet}, which ignores this field; remove \
+                 it, \
                  or {OWN_FLEET}"
             );
             return Err(Problem::new(ADDRESS_NOT_USABLE, "spec.infrastructure", message));
@@ -229,7 +230,8 @@ fn listener_set(
             .then(|| Problem::new("ParentNotAccepted", "spec.parentRef", message))
     } else {
         let message = format!(
-            "Gateway {name} allows no ListenerSet from namespace {namespace}; its owner must change spec.allowedListeners"
+            "Gateway {name} allows no ListenerSet from namespace {namespace}; its owner must change \
+             spec.allowedListeners"
         );
         Some(Problem::new("NotAllowed", "spec.parentRef", message))
     };

@@ -214,7 +214,12 @@ fn unvalidated(parent: &Parent, listener: &Listener, field: &str) -> Option<Find
 /// Reports an exact hostname that no certificate covers. The listener is served, as the Gateway API requires.
 fn mismatch(view: &dyn GrantView, listener: &Listener, names: &[CertificateName], field: &str) -> Option<Finding> {
     let domain = listener.domain.as_ref().filter(|domain| !domain.is_wildcard() && !names.is_empty())?;
-    let covers = |name| matches!(view.certificate(&certificate::secret_of(name)), CertificateState::Usable(one) if one.covers(domain));
+    let covers = |name| {
+        matches!(
+            view.certificate(&certificate::secret_of(name)),
+            CertificateState::Usable(one) if one.covers(domain)
+        )
+    };
     let message = format!("no certificate covers {domain}, so clients will reject the connection");
     let finding = Finding::warning(reasons::CERTIFICATE_MISMATCH, format!("{field}.tls.certificateRefs"), message);
     (!names.iter().any(covers)).then_some(finding)

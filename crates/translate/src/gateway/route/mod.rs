@@ -219,7 +219,8 @@ fn sites(
     });
     if listeners.is_empty() {
         let message = format!(
-            "no selected listener of {name} admits a {kind} from namespace {namespace}; its owner must change allowedRoutes"
+            "no selected listener of {name} admits a {kind} from namespace {namespace}; its owner must change \
+             allowedRoutes"
         );
         return Err(Problem::new("NotAllowedByListeners", field, message));
     }

@@ -422,7 +422,8 @@ impl<'a> Builder<'a> {
         counts.retain(|(_, count)| *count > 0);
         let extent = fragment::extent(&counts);
         let message = if self.spec.is_stream() {
-            "the route is too large once it is copied to each hostname and listener, so it refuses all traffic; split it"
+            "the route is too large once it is copied to each hostname and listener, so it refuses all traffic; split \
+             it"
         } else {
             "the rules are too large once they are copied to each hostname and listener, so their paths return \
                   503; split the route, or use fewer hostnames, filters or regular expressions"

@@ -1,4 +1,5 @@
-//! A rule gets the RoutePolicies that its fleet requires, and those of its listeners and their parents, of its route, and of its own filters.
+//! A rule gets the RoutePolicies that its fleet requires, and those of its listeners and their parents, of its route,
+//! and of its own filters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -146,7 +146,8 @@ impl Builder<'_, '_> {
             }
             // Browsers send no credentials with a preflight.
             chain.outer.extend(&cors);
-            // The rule's own authorization service may belong to the tenant and responds to the client, so it comes last.
+            // The rule's own authorization service may belong to the tenant and responds to the client, so it comes
+            // last.
             chain.inner.extend(&auth);
             let action = RouteAction { policies: chain.finish(&mut self.shared), ..base.clone() };
             config::check_route(&one.path, &action).map_err(|why| Problem::unsupported(self.field, why))?;

@@ -28,10 +28,16 @@ pub fn reference_markdown() -> String {
     let mut out = INTRODUCTION.to_owned();
     for group in TABLE {
         let _ = write!(out, "\n## {}\n\n", group.title);
-        out.push_str("| name | grammar | default | if invalid | description | difference | since |\n|---|---|---|---|---|---|---|\n");
+        out.push_str(
+            "| name | grammar | default | if invalid | description | difference | since \
+             |\n|---|---|---|---|---|---|---|\n",
+        );
         group.entries.iter().for_each(|entry| row(&mut out, &cells(entry)));
     }
-    out.push_str("\n## Grammar\n\nENUM values are case-insensitive. Control characters are not allowed, but lists may span lines.\n\n");
+    out.push_str(
+        "\n## Grammar\n\nENUM values are case-insensitive. Control characters are not allowed, but lists may \
+         span lines.\n\n",
+    );
     out.push_str("| class | allowed | example |\n|---|---|---|\n");
     let classes = entries().filter_map(|entry| entry.class).filter(|class| !is_spelled_out(class.name));
     for (name, class) in classes.map(|class| (class.name, class)).collect::<BTreeMap<_, _>>() {

@@ -42,7 +42,11 @@ impl Routing {
         let rewrite = reader.take(&a::REWRITE_TARGET);
         let passthrough = reader.on(&a::SSL_PASSTHROUGH);
         if passthrough && access.requires_credentials() {
-            reader.refuse(&a::SSL_PASSTHROUGH, "the proxy cannot authenticate passthrough connections; remove this annotation or the auth-* annotations");
+            reader.refuse(
+                &a::SSL_PASSTHROUGH,
+                "the proxy cannot authenticate passthrough connections; remove this \
+                 annotation or the auth-* annotations",
+            );
         }
         Routing {
             // An Ingress with an invalid target still claims what its regular expressions match.
@@ -67,7 +71,12 @@ impl Routing {
 
     /// Returns the rewrite of a path, or `None` if the target equals the path.
     pub(crate) fn rewrite(&self, written: &str) -> Option<&Rewrite> {
-        let same = |rewrite: &Rewrite| matches!(rewrite, Rewrite::Forward { path, query: None } if path.literal() == Some(written));
+        let same = |rewrite: &Rewrite| {
+            matches!(
+                rewrite,
+                Rewrite::Forward { path, query: None } if path.literal() == Some(written)
+            )
+        };
         self.rewrite.as_ref().filter(|rewrite| !same(rewrite))
     }
 

@@ -112,20 +112,24 @@ table! {
     "Paths and hosts" {
         REWRITE_TARGET = "rewrite-target": Target, Refuse,
             meaning: "replaces the whole path, or redirects with 302 if it is a URL; implies use-regex",
-            difference: "an invalid target rejects the Ingress; a query in the target is applied; a result with dot segments returns 400";
+            difference: "an invalid target rejects the Ingress; a query in the target is applied; a result with dot \
+                 segments returns 400";
         USE_REGEX = "use-regex": Bool, Default,
             meaning: "treats paths as regular expressions; all paths of the host become case-insensitive prefix matches",
             default: "false",
-            difference: "paths of other Ingresses remain literal; backreferences are rejected, and so is lookaround other than `(?!...)` after a literal prefix";
+            difference: "paths of other Ingresses remain literal; backreferences are rejected, and so is lookaround \
+                 other than `(?!...)` after a literal prefix";
         APP_ROOT = "app-root": Path, Off,
             meaning: "redirects `/` of the host with 302",
             difference: "the oldest Ingress of the host that sets it wins, and its access control runs first";
         SERVER_ALIAS = "server-alias": Hosts, Refuse,
             meaning: "additional names for the host",
-            difference: "aliases from all Ingresses of the host apply, up to 100, except names that another namespace claimed first; `~` regexes are rejected";
+            difference: "aliases from all Ingresses of the host apply, up to 100, except names that another namespace \
+                 claimed first; `~` regexes are rejected";
         SSL_PASSTHROUGH = "ssl-passthrough": Bool, Refuse,
             meaning: "forwards the host's TLS connections to the backend without decrypting them", default: "false",
-            difference: "needs no flag, connects to endpoints and enforces allow and deny lists; rejected in combination with `auth-*`";
+            difference: "needs no flag, connects to endpoints and enforces allow and deny lists; rejected in \
+                 combination with `auth-*`";
         DEFAULT_BACKEND = "default-backend": Service, Off,
             meaning: "serves error pages, and all requests while the backend has no endpoints";
         CUSTOM_HTTP_ERRORS = "custom-http-errors": Statuses, Default,
@@ -158,7 +162,8 @@ table! {
             meaning: "the redirect status", default: "302", needs: "temporal-redirect";
         FROM_TO_WWW_REDIRECT = "from-to-www-redirect": Bool, Default,
             meaning: "redirects the `www.` or non-`www.` variant of the host to the host", default: "false",
-            difference: "names that another namespace owns are skipped; the location has a port only if the client sent one";
+            difference: "names that another namespace owns are skipped; the location has a port only if the client \
+                 sent one";
         RELATIVE_REDIRECTS = "relative-redirects": Bool, Default,
             meaning: "omits the scheme and host from redirects to a path", default: "false";
         PROXY_REDIRECT_FROM = "proxy-redirect-from": Prefix, Off,
@@ -190,7 +195,8 @@ table! {
     }
     "Access control" {
         ALLOWLIST_SOURCE_RANGE = "allowlist-source-range": Networks, Guard,
-            meaning: "allowed clients; all others get 403", difference: "`X-Forwarded-For` is accepted only from trusted proxies";
+            meaning: "allowed clients; all others get 403", difference: "`X-Forwarded-For` is accepted only from \
+                 trusted proxies";
         WHITELIST_SOURCE_RANGE = "whitelist-source-range": Networks, Guard,
             meaning: "the older name of allowlist-source-range",
             difference: "`X-Forwarded-For` is accepted only from trusted proxies";
@@ -202,15 +208,18 @@ table! {
             meaning: "enables basic authentication";
         AUTH_SECRET = "auth-secret": Reference, Guard,
             meaning: "the Secret with the users: bcrypt, apr1, md5-crypt, SHA or sha-crypt", needs: "auth-type",
-            difference: "users with DES or plaintext passwords, bcrypt above cost 14 or sha-crypt above a million rounds cannot log in";
+            difference: "users with DES or plaintext passwords, bcrypt above cost 14 or sha-crypt above a million \
+                 rounds cannot log in";
         AUTH_SECRET_TYPE = "auth-secret-type": IsMap, Refuse,
             meaning: "the key `auth` is an htpasswd file, or each key is a user", default: "auth-file",
             needs: "auth-type";
         AUTH_REALM = "auth-realm": Text, Refuse,
             meaning: "the realm of the challenge", needs: "auth-type";
         AUTH_URL = "auth-url": ServiceUrl, Guard,
-            meaning: "the external authentication service: 2xx admits the request, 401 and 403 are returned, anything else is 500",
-            difference: "the service's certificate is verified; another namespace's Service or a private address needs permission; a URL on `$host` is routed inside the proxy";
+            meaning: "the external authentication service: 2xx admits the request, 401 and 403 are returned, anything \
+                 else is 500",
+            difference: "the service's certificate is verified; another namespace's Service or a private address \
+                 needs permission; a URL on `$host` is routed inside the proxy";
         AUTH_SIGNIN = "auth-signin": Url, Refuse,
             meaning: "the URL to redirect to on 401", needs: "auth-url";
         AUTH_SIGNIN_REDIRECT_PARAM = "auth-signin-redirect-param": Token, Refuse,
@@ -222,7 +231,8 @@ table! {
         AUTH_REQUEST_REDIRECT = "auth-request-redirect": Key, Refuse,
             meaning: "the `X-Auth-Request-Redirect` value; defaults to the path and query", needs: "auth-url";
         AUTH_PROXY_SET_HEADERS = "auth-proxy-set-headers": Reference, Refuse,
-            meaning: "a ConfigMap with additional headers for the authentication request, whose values are handled as secrets", needs: "auth-url";
+            meaning: "a ConfigMap with additional headers for the authentication request, whose values are handled as \
+                 secrets", needs: "auth-url";
         AUTH_ALWAYS_SET_COOKIE = "auth-always-set-cookie": Bool, Refuse,
             meaning: "returns the authentication service's cookies with every status", default: "false", needs: "auth-url";
         ENABLE_GLOBAL_AUTH = "enable-global-auth": Bool, Default,
@@ -290,7 +300,8 @@ table! {
             meaning: "sends to the cluster IP of the Service", default: "false", difference: OWN;
         MIRROR_TARGET = "mirror-target": ServiceUrl, Refuse,
             meaning: "receives a copy of each request",
-            difference: "copies are dropped if the mirror is slow or the body exceeds 4 MiB; the mirror's certificate is verified; another namespace's Service or a private address needs permission";
+            difference: "copies are dropped if the mirror is slow or the body exceeds 4 MiB; the mirror's certificate \
+                 is verified; another namespace's Service or a private address needs permission";
         MIRROR_HOST = "mirror-host": Authority, Refuse,
             meaning: "the `Host` header of the copy", needs: "mirror-target";
         MIRROR_REQUEST_BODY = "mirror-request-body": Switch, Refuse,
@@ -361,7 +372,8 @@ table! {
     "Canary" {
         CANARY = "canary": Bool, Default,
             meaning: "receives some of the requests of the Ingress with the same host and path", default: "false",
-            difference: "applies only within a namespace and to that path, not to every user of the Service; rejected if it has access control that the main Ingress lacks";
+            difference: "applies only within a namespace and to that path, not to every user of the Service; rejected \
+                 if it has access control that the main Ingress lacks";
         CANARY_BY_HEADER = "canary-by-header": Token, Off,
             meaning: "a header whose value is always or never", needs: "canary";
         CANARY_BY_HEADER_VALUE = "canary-by-header-value": Text, Off,
@@ -378,7 +390,8 @@ table! {
     "CORS" {
         ENABLE_CORS = "enable-cors": Bool, Default,
             meaning: "handles preflight requests and adds CORS headers to every response", default: "false",
-            difference: "only an OPTIONS request with an allowed Origin and Access-Control-Request-Method skips authentication";
+            difference: "only an OPTIONS request with an allowed Origin and Access-Control-Request-Method skips \
+                 authentication";
         CORS_ALLOW_ORIGIN = "cors-allow-origin": Origins, Off,
             meaning: "the allowed origins", default: "*", needs: "enable-cors",
             difference: "an invalid value disables CORS, whereas ingress-nginx allows all origins";
@@ -409,17 +422,20 @@ table! {
     }
     "Snippets and ModSecurity" {
         "configuration-snippet": Snippet,
-            "nginx snippets are not supported; use rewrite-target, or a RoutePolicy, which `scalwsctl migrate --write` can generate";
+            "nginx snippets are not supported; use rewrite-target, or a RoutePolicy, which `scalwsctl migrate \
+             --write` can generate";
         "server-snippet": Snippet,
             "nginx snippets are not supported; use a RoutePolicy, which `scalwsctl migrate --write` can generate";
         "auth-snippet": Snippet,
             "nginx snippets are not supported; use a RoutePolicy, which `scalwsctl migrate --write` can generate";
         "stream-snippet": Snippet,
             "nginx snippets are not supported; use ssl-passthrough or a Service of type LoadBalancer";
-        "enable-modsecurity": Snippet, "ModSecurity is not supported; run a web application firewall in front of the fleet";
+        "enable-modsecurity": Snippet, "ModSecurity is not supported; run a web application firewall in front of the \
+             fleet";
         "enable-owasp-core-rules": Snippet,
             "ModSecurity is not supported; run a web application firewall in front of the fleet";
-        "modsecurity-snippet": Snippet, "ModSecurity is not supported; run a web application firewall in front of the fleet";
+        "modsecurity-snippet": Snippet, "ModSecurity is not supported; run a web application firewall in front of the \
+             fleet";
         "modsecurity-transaction-id": Harmless, "ModSecurity is not supported";
     }
     "Removed from ingress-nginx" {

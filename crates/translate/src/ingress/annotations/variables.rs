@@ -12,7 +12,8 @@ const PIECES_MAX: usize = config::limits::PIECES_MAX / 2;
 const HOST_BYTES_MAX: usize = 300;
 
 /// The list of variables for the reference page.
-pub(super) const VARIABLES: &str = "`$1` to `$9`, `$scheme`, `$pass_access_scheme`, `$host`, `$http_host`, `$best_http_host`, \
+pub(super) const VARIABLES: &str = "`$1` to `$9`, `$scheme`, `$pass_access_scheme`, `$host`, `$http_host`, \
+     `$best_http_host`, \
     `$server_name` (as `$host`), `$request_method`, `$request_uri`, `$escaped_request_uri`, `$uri`, `$is_args`, `$args`, `$query_string`, `$remote_addr`, \
     `$binary_remote_addr`, `$http_NAME`, `$cookie_NAME` and `$arg_NAME`";
 
@@ -23,7 +24,8 @@ classes! {
     Target("TARGET", "a path, with or without query, or an http(s) URL, with variables", "/$2") -> Rewrite = rewrite;
     Path("CAP", "a path, with variables", "/app") -> Template = path;
     Key("VAR", "text without spaces, with variables", "$request_uri") -> Template = |text| template(line(text)?);
-    Authority("AUTHORITY", "host[:port], with $host, $http_host, $service_name, $service_port, $namespace, $ingress_name", "app.internal")
+    Authority("AUTHORITY", "host[:port], with $host, $http_host, $service_name, $service_port, $namespace, \
+         $ingress_name", "app.internal")
         -> HostTemplate = HostTemplate::read;
     Prefix("PREFIX", "off, default, or a URL prefix without variables", "http://backend/") -> Option<String> = prefix;
     Replacement("TO", "text without spaces, with variables other than $1 to $9", "https://$host/") -> Template = replacement;

@@ -160,8 +160,8 @@ fn choose_tls(view: &dyn HostView, key: &HostKey, namespace: &str, own: &Namespa
         let source = (!certificates.is_empty()).then(|| claimant.source.clone());
         return Some(HostTlsChoice { source, certificates: certificates.clone(), inherited: None });
     }
-    // As in ingress-nginx, a host without TLS inherits it from its wildcard. This is limited to one namespace, so that a
-    // tenant cannot change the TLS of another.
+    // As in ingress-nginx, a host without TLS inherits it from its wildcard. This is limited to one namespace, so that
+    // a tenant cannot change the TLS of another.
     let parent = key.parent()?;
     let wildcard = view.host(&parent).filter(|state| state.belongs_to(namespace) && !state.ports.is_empty())?;
     Some(HostTlsChoice { inherited: Some(parent.domain), ..wildcard.tls.clone()? })

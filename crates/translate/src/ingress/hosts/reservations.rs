@@ -119,7 +119,8 @@ impl Reservations {
         if self.policy_users.contains(user) { "RoutePolicy" } else { "Ingress" }
     }
 
-    /// Returns whether `namespace` claimed the host before `user`, a result of [`Reservations::auth_user`], was created.
+    /// Returns whether `namespace` claimed the host before `user`, a result of [`Reservations::auth_user`], was
+    /// created.
     pub(crate) fn claimed_before(&self, namespace: &str, user: &Claimant) -> bool {
         self.older_namespaces.get(namespace).is_some_and(|oldest| oldest < user)
     }

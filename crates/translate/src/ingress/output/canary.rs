@@ -113,7 +113,8 @@ impl Builder<'_> {
                 };
                 let namespace = &parsed.key.namespace;
                 let why = format!(
-                    "no Ingress in namespace {namespace} forwards {what} on host {domain}; create or fix the main Ingress"
+                    "no Ingress in namespace {namespace} forwards {what} on host {domain}; create or fix the main \
+                     Ingress"
                 );
                 self.unused(route.field.to_string(), &why);
             }

@@ -58,14 +58,16 @@ impl Builder<'_> {
                     format!("host {domain} is served with the certificate of the older Ingress {source}")
                 }
                 _ => format!(
-                    "the certificate is not used for {domain}: other Ingresses define the rules for that host; reference it in one of them"
+                    "the certificate is not used for {domain}: other Ingresses define the rules for that host; \
+                     reference it in one of them"
                 ),
             };
             self.report(Finding::warning(reasons::CERTIFICATE_CONFLICT, "spec.tls", message));
         }
         if let Some(wildcard) = chosen.and_then(|chosen| chosen.inherited.as_ref()) {
             let message = format!(
-                "HTTP requests for {domain} are redirected to HTTPS because {wildcard} has TLS; set ssl-redirect to false to disable this"
+                "HTTP requests for {domain} are redirected to HTTPS because {wildcard} has TLS; set ssl-redirect to \
+                 false to disable this"
             );
             self.report(Finding::note(reasons::REDIRECTED, "spec.tls", message));
         }

@@ -129,7 +129,8 @@ impl Builder<'_> {
                 let host = &site.key.domain;
                 let owner = &site.host.owner.source.namespace;
                 let message = format!(
-                    "the path returns 503: only namespace {owner} can enable regex mode on host {host}; remove use-regex and rewrite-target"
+                    "the path returns 503: only namespace {owner} can enable regex mode on host {host}; remove \
+                     use-regex and rewrite-target"
                 );
                 (reasons::PATH_CONFLICT, message)
             }
@@ -148,7 +149,8 @@ impl Builder<'_> {
         let protected = self.parsed.annotations.access.restricts_clients() || self.rejections().next().is_some();
         let blocked = protected && at.regex_mode;
         let message = format!(
-            "{:?} is matched literally{}; set the annotation use-regex to \"true\" if it is a regular expression, or use a plain prefix",
+            "{:?} is matched literally{}; set the annotation use-regex to \"true\" if it is a regular expression, or \
+             use a plain prefix",
             shorten(route.written()),
             if blocked { ", and other paths with the same literal prefix return 503" } else { "" }
         );

@@ -87,7 +87,8 @@ impl Builder<'_> {
             _ => "",
         };
         let message = format!(
-            "{} is not served{lost}, because {conflict}; an Ingress cannot share a host with routes, so use another host",
+            "{} is not served{lost}, because {conflict}; an Ingress cannot share a host with routes, so use another \
+             host",
             key.describe()
         );
         // The catch-all was claimed only implicitly, so the Ingress is still fully served.

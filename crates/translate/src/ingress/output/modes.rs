@@ -42,7 +42,8 @@ impl Builder<'_> {
     pub(super) fn disabled_on_alias(&mut self, site: ServedHost<'_>) -> Option<Disabled> {
         let policy = self.missing_required_policy(site.name)?;
         let message = format!(
-            "the paths return 503 on the alias {}, because the fleet requires RoutePolicy {policy} there; add the alias \
+            "the paths return 503 on the alias {}, because the fleet requires RoutePolicy {policy} there; add the \
+             alias \
              to this Ingress too, which applies the policy",
             site.name
         );
@@ -81,7 +82,8 @@ impl Builder<'_> {
                 "Ingress {cause} sets ssl-passthrough for the whole host, but is rejected or has no backend; fix it"
             ),
             Closure::BlocksPassthrough => format!(
-                "ssl-passthrough for the host would bypass the older Ingress {cause}, which is rejected; fix or delete it"
+                "ssl-passthrough for the host would bypass the older Ingress {cause}, which is rejected; fix or \
+                 delete it"
             ),
         })
     }
@@ -93,7 +95,8 @@ impl Builder<'_> {
             (Some(passing), _) if *passing == self.parsed.key => return None,
             (Some(passing), _) if annotations.routing.passthrough || annotations.access.restricts_clients() => {
                 format!(
-                    "ssl-passthrough of Ingress {passing} takes all TLS connections, bypassing this Ingress and its access control; use another host"
+                    "ssl-passthrough of Ingress {passing} takes all TLS connections, bypassing this Ingress and its \
+                     access control; use another host"
                 )
             }
             _ if !annotations.routing.passthrough => return None,
@@ -103,7 +106,8 @@ impl Builder<'_> {
             ),
             (_, Some(protected)) if site.claim.root().is_some() => {
                 format!(
-                    "ssl-passthrough would bypass the older Ingress {protected}, which has access control; use another host"
+                    "ssl-passthrough would bypass the older Ingress {protected}, which has access control; use \
+                     another host"
                 )
             }
             _ => {
@@ -154,7 +158,8 @@ impl Builder<'_> {
             && site.claim.routes.iter().any(|route| route.expression.is_none() && route.kind != PathKind::Default)
         {
             let message = format!(
-                "Ingress {cause} has use-regex or rewrite-target, so all paths of host {name} are case-insensitive prefix \
+                "Ingress {cause} has use-regex or rewrite-target, so all paths of host {name} are case-insensitive \
+                 prefix \
                  matches regardless of pathType, longest first"
             );
             self.report(Finding::note(reasons::REGEX_MODE, field(), message));
@@ -176,12 +181,14 @@ impl Builder<'_> {
     fn report_passthrough(&mut self, site: ServedHost<'_>, passing: &NamespacedName) {
         let root = if *passing == self.parsed.key { site.claim.root() } else { None };
         if root.is_some() && self.parsed.annotations.access.limits.is_some() {
-            let what = "the limit-* annotations apply only to plain HTTP, because the proxy cannot see encrypted requests; enforce limits in the backend";
+            let what = "the limit-* annotations apply only to plain HTTP, because the proxy cannot see encrypted \
+                 requests; enforce limits in the backend";
             self.report_annotation("ssl-passthrough", Finding::warning, reasons::PASSTHROUGH, what);
         }
         for route in site.claim.routes.iter().filter(|route| root.is_none_or(|root| root.service != route.service)) {
             let message = format!(
-                "path {:?} has no effect over TLS: ssl-passthrough of Ingress {passing} sends all connections for host {} to the backend of /; use another host",
+                "path {:?} has no effect over TLS: ssl-passthrough of Ingress {passing} sends all connections for \
+                 host {} to the backend of /; use another host",
                 shorten(route.written()),
                 site.name
             );

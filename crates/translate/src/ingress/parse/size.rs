@@ -1,4 +1,5 @@
-//! The size of an Ingress is checked before its routes are built, so that one object cannot delay the changes of others.
+//! The size of an Ingress is checked before its routes are built, so that one object cannot delay the changes of
+//! others.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -101,8 +102,8 @@ impl Parsed {
     ///
     /// Up to [`HOSTS_MAX`] hosts stay claimed, or their requests would reach the default backend of another namespace.
     ///
-    /// If the fleet `shares_hosts`, the paths are not merged. The Ingress may be a non-owner, and one prefix cannot both
-    /// cover its paths and leave the owner's protected paths alone.
+    /// If the fleet `shares_hosts`, the paths are not merged. The Ingress may be a non-owner, and one prefix cannot
+    /// both cover its paths and leave the owner's protected paths alone.
     pub(super) fn reject_oversized(&mut self, shares_hosts: bool, is_pinned: &dyn Fn(&Domain) -> bool) {
         let size = self.size(|claim| claim.copies().min(NAMES_MAX));
         if size <= SIZE_MAX {

@@ -14,7 +14,8 @@ const MANY: usize = usize::MAX;
 /// The fields whose invalid values hide the faults of others.
 const HIDING: [&str; 3] = ["hosts", "enable-cors", "url"];
 
-/// Host 0 has the paths of field 1, and host 1 those of field 2. An invalid path is invalid as a literal and as a regex.
+/// Host 0 has the paths of field 1, and host 1 those of field 2. An invalid path is invalid as a literal and as a
+/// regex.
 const INGRESS: [Field; 14] = [
     ("hosts", "h#.test", "h#-0123456789012345678901234567890123456789012345678901234567890123.test", MANY),
     ("paths", "/p#", "/p#?(", MANY),

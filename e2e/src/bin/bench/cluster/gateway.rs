@@ -1,4 +1,5 @@
-//! This module measures a Gateway with many HTTPRoutes: the latency of new routes and of status, and edits under traffic.
+//! This module measures a Gateway with many HTTPRoutes: the latency of new routes and of status, and edits under
+//! traffic.
 
 use std::time::{Duration, Instant};
 

@@ -155,8 +155,8 @@ impl Fixture<'_> {
     }
 }
 
-/// Runs one cluster. Sends an empty cost once its objects exist. The first message starts the controller and is answered
-/// once the status is complete; each later one is a change to measure.
+/// Runs one cluster. Sends an empty cost once its objects exist. The first message starts the controller and is
+/// answered once the status is complete; each later one is a change to measure.
 fn serve(sets: u64, routes: u64, spare: u64, changes: &Receiver<(Change, u64)>, costs: &Sender<Cost>) -> Result<()> {
     let what = "bench cluster with ListenerSets";
     let Some(crds) = gateway_api_crds(what, "v1.7.0/standard") else { return Ok(()) };

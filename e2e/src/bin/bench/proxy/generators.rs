@@ -108,7 +108,8 @@ pub(super) struct Counts {
     pub(super) refused: u32,
 }
 
-/// Sends HTTP/2 requests over TLS for `seconds`, whatever the responses. `arguments` select the concurrency and the rate.
+/// Sends HTTP/2 requests over TLS for `seconds`, whatever the responses. `arguments` select the concurrency and the
+/// rate.
 pub(super) fn flood(server: &Server, arguments: &[&str], seconds: u32) -> Result<Counts> {
     let log = tempfile::NamedTempFile::new()?;
     // With `--duration`, h2load 1.52 sometimes never exits from an overloaded server.

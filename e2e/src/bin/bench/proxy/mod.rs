@@ -87,7 +87,8 @@ pub(crate) struct Options {
     /// The binary to measure [default: the one in $SCALWS_BIN_DIR, or next to this program]
     #[arg(long, value_name = "FILE")]
     scalwsd: Option<PathBuf>,
-    /// Let idle CPUs halt. In a virtual machine, waking them can cost more than a request, and varies with the host's load
+    /// Let idle CPUs halt. In a virtual machine, waking them can cost more than a request, and varies with the host's
+    /// load
     #[arg(long)]
     let_cpus_halt: bool,
     /// Leave out HAProxy
@@ -286,7 +287,8 @@ impl Bench<'_> {
         Ok(accepted.context("no counters in the backend's status")?.parse()?)
     }
 
-    /// Returns the growth of heap and stacks in KiB per connection. It excludes sockets, and slots allocated at startup.
+    /// Returns the growth of heap and stacks in KiB per connection. It excludes sockets, and slots allocated at
+    /// startup.
     fn idle(&self, server: &Server, protocol: Protocol) -> Result<Figures> {
         let _warm_up = client::connect(server, protocol, 16)?;
         let before = usage::memory(server.pid)?.anonymous;

@@ -70,7 +70,9 @@ fn explain_agrees_with_the_proxy() -> Result<()> {
                 .with_context(|| {
                     format!("seed {seed}: {}\n{request:?}\n{explanation:?}", serde_json::json!(generated))
                 })?;
-            kinds.into_iter().for_each(|kind| *seen.entry(kind).or_default() += 1);
+            for kind in kinds.into_iter() {
+                *seen.entry(kind).or_default() += 1;
+            }
         }
     }
     eprintln!("{seeds} seeds, {REQUESTS} requests each: {seen:?}");

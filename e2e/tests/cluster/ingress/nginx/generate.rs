@@ -171,7 +171,9 @@ pub(super) fn request(rng: &mut Rng, ingresses: &[Ingress]) -> Request {
         request.header(name, value);
     }
     let response = rng.pick(&RESPONSES);
-    ingresses.iter().for_each(|ingress| request.header(&format!("tell-{}", ingress.name), response));
+    for ingress in ingresses.iter() {
+        request.header(&format!("tell-{}", ingress.name), response);
+    }
     request
 }
 

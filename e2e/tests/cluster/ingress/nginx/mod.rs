@@ -167,7 +167,9 @@ fn nginx_behaves_the_same_except_as_documented() -> Result<()> {
             }
         }
         if unexplained.len() > before {
-            ingresses.iter().for_each(|ingress| eprintln!("seed {seed} has {ingress:?}"));
+            for ingress in ingresses.iter() {
+                eprintln!("seed {seed} has {ingress:?}");
+            }
         }
     }
     let requests = seeds * REQUESTS;

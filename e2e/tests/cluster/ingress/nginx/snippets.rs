@@ -271,7 +271,8 @@ fn migrated(fixture: &IngressFixture, mut all: Vec<Value>) -> Result<Vec<Value>>
     Ok(all)
 }
 
-/// The `status`, `type` and `body`, the response headers (prefix `<`) and what each pod received (prefixed by its name).
+/// The `status`, `type` and `body`, the response headers (prefix `<`) and what each pod received (prefixed by its
+/// name).
 type Seen = BTreeMap<String, Vec<String>>;
 
 fn see(fixture: &IngressFixture, request: &Request, port: u16) -> Result<Seen> {

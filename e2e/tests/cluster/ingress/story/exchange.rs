@@ -167,7 +167,8 @@ fn has(fields: &Fields, wanted: &str) -> bool {
     }
 }
 
-/// Whether a text is the pattern, in which `*` is anything. A pattern that is only `*` is that character, as CORS has it.
+/// Whether a text is the pattern, in which `*` is anything. A pattern that is only `*` is that character, as CORS has
+/// it.
 pub(super) fn fits(pattern: &str, text: &str) -> bool {
     let Some((front, rest)) = pattern.split_once('*').filter(|_| pattern != "*") else { return pattern == text };
     let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));

@@ -1,4 +1,5 @@
-//! Each Gateway gets its own pods, which outlive changes to listeners and controllers and receive only its configuration.
+//! Each Gateway gets its own pods, which outlive changes to listeners and controllers and receive only its
+//! configuration.
 //! The tests of the example values and of ACME continue on the same cluster, which saves starting another.
 
 mod acme;

@@ -8,7 +8,7 @@ use crate::MatchError;
 /// Why the proxy responds without running the action of a route. The message is the reason in the access log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the messages describe the variants")]
-pub enum Verdict {
+pub enum EarlyResponse {
     #[error("the proxy responds to health checks on unclaimed hosts")]
     HealthCheck,
     #[error("the SNI selects another Gateway listener")]
@@ -70,34 +70,36 @@ pub struct RuleResponse {
     pub content_type: String,
 }
 
-impl Verdict {
+impl EarlyResponse {
     /// Returns the status of the response.
     pub fn status(&self) -> StatusCode {
         let configured = |status| StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         match self {
-            Verdict::HealthCheck => StatusCode::OK,
-            Verdict::Preflight => StatusCode::NO_CONTENT,
-            Verdict::ToHttps { status, .. } => configured(*status),
-            Verdict::Rule(response) => configured(response.status),
-            Verdict::InvalidPath(_)
-            | Verdict::AmbiguousRoute
-            | Verdict::AmbiguousRule
-            | Verdict::TooManyInterpretations
-            | Verdict::OverBudget(_) => StatusCode::BAD_REQUEST,
-            Verdict::TlsOnly | Verdict::OnDenyList | Verdict::NotOnAllowList => StatusCode::FORBIDDEN,
-            Verdict::NoHost | Verdict::NoRoute => StatusCode::NOT_FOUND,
-            Verdict::TooLargeToAuthorize(_) => StatusCode::PAYLOAD_TOO_LARGE,
-            Verdict::OtherListener | Verdict::NoHttps => StatusCode::MISDIRECTED_REQUEST,
-            Verdict::HostNotLive | Verdict::RouteNotLive | Verdict::PolicyNotLive => StatusCode::SERVICE_UNAVAILABLE,
-            Verdict::Loop => StatusCode::LOOP_DETECTED,
+            EarlyResponse::HealthCheck => StatusCode::OK,
+            EarlyResponse::Preflight => StatusCode::NO_CONTENT,
+            EarlyResponse::ToHttps { status, .. } => configured(*status),
+            EarlyResponse::Rule(response) => configured(response.status),
+            EarlyResponse::InvalidPath(_)
+            | EarlyResponse::AmbiguousRoute
+            | EarlyResponse::AmbiguousRule
+            | EarlyResponse::TooManyInterpretations
+            | EarlyResponse::OverBudget(_) => StatusCode::BAD_REQUEST,
+            EarlyResponse::TlsOnly | EarlyResponse::OnDenyList | EarlyResponse::NotOnAllowList => StatusCode::FORBIDDEN,
+            EarlyResponse::NoHost | EarlyResponse::NoRoute => StatusCode::NOT_FOUND,
+            EarlyResponse::TooLargeToAuthorize(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            EarlyResponse::OtherListener | EarlyResponse::NoHttps => StatusCode::MISDIRECTED_REQUEST,
+            EarlyResponse::HostNotLive | EarlyResponse::RouteNotLive | EarlyResponse::PolicyNotLive => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
+            EarlyResponse::Loop => StatusCode::LOOP_DETECTED,
         }
     }
 
     /// Returns the `Location` of a redirect.
     pub fn location(&self) -> Option<&str> {
         match self {
-            Verdict::ToHttps { location, .. } => Some(location),
-            Verdict::Rule(response) => response.location.as_deref(),
+            EarlyResponse::ToHttps { location, .. } => Some(location),
+            EarlyResponse::Rule(response) => response.location.as_deref(),
             _ => None,
         }
     }
