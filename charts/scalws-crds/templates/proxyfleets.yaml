@@ -112,24 +112,86 @@ spec:
                 - protocol
                 x-kubernetes-list-type: map
               ingress:
-                description: Settings for all Ingresses of the fleet.
+                description: Not valid any more.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: was renamed to settings; see CHANGELOG.md
+                  rule: "false"
+              listeners:
+                description: "The ports that the proxies listen on: one HTTP and one HTTPS. Defaults to 80 and 443."
+                items:
+                  description: A port that the proxies listen on.
+                  properties:
+                    name:
+                      description: The listener name, unique within the fleet.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    port:
+                      description: The container port.
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    protocol:
+                      description: The protocol.
+                      enum:
+                      - HTTP
+                      - HTTPS
+                      type: string
+                  required:
+                  - name
+                  - port
+                  - protocol
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+                x-kubernetes-validations:
+                - message: exactly one HTTP and one HTTPS listener are required
+                  rule: >-
+                    self.size() == 2 && self.exists_one(l, l.protocol == 'HTTP') &&
+                    self.exists_one(l, l.protocol == 'HTTPS')
+                - message: listener ports must be unique
+                  rule: self.all(l, self.exists_one(m, m.port == l.port))
+              serviceName:
+                description: >-
+                  The Service that exposes the proxies, in the namespace of the ProxyFleet. Its
+                  addresses are published in the status of the fleet's Ingresses.
+                maxLength: 63
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              settings:
+                description: Settings for all Ingresses and routes of the fleet.
                 properties:
                   accessLog:
+                    description: Not valid any more.
+                    type: string
+                    x-kubernetes-validations:
+                    - message: was renamed to accessLogFormat; see CHANGELOG.md
+                      rule: "false"
+                  accessLogFormat:
                     description: The access log format (`log-format-upstream`, `disable-access-log`).
                     enum:
-                    - Json
+                    - JSON
                     - IngressNginx
                     - None
                     type: string
                   annotationsPrefix:
-                    description: The annotation prefix, without the `/` (`--annotations-prefix`).
-                    maxLength: 253
-                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    description: Not valid any more.
                     type: string
-                  blockedSources:
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.annotationsPrefix; see CHANGELOG.md
+                      rule: "false"
+                  blockedSourceRanges:
                     description: >-
-                      Clients that get 403 from every Ingress, regardless of its annotations
-                      (`block-cidrs`).
+                      Clients that get 403 from every Ingress and route, regardless of their own
+                      lists (`block-cidrs`).
                     items:
                       maxLength: 49
                       type: string
@@ -138,6 +200,14 @@ spec:
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
+                  blockedSources:
+                    description: Not valid any more.
+                    items:
+                      x-kubernetes-int-or-string: true
+                    type: array
+                    x-kubernetes-validations:
+                    - message: was renamed to blockedSourceRanges; see CHANGELOG.md
+                      rule: "false"
                   blockedUserAgents:
                     description: >-
                       Requests whose User-Agent contains a match of one of these regexes get 403
@@ -152,6 +222,12 @@ spec:
                     description: Timeouts and limits for clients.
                     properties:
                       bodyTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to bodyTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      bodyTimeoutSeconds:
                         description: >-
                           The timeout between two reads of a request body that is being buffered, in
                           seconds (`client-body-timeout`).
@@ -160,6 +236,12 @@ spec:
                         minimum: 1
                         type: integer
                       headerTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to headerTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      headerTimeoutSeconds:
                         description: >-
                           The timeout for reading an HTTP/1 request head, in seconds
                           (`client-header-timeout`).
@@ -168,6 +250,12 @@ spec:
                         minimum: 1
                         type: integer
                       keepAliveTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to keepAliveTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      keepAliveTimeoutSeconds:
                         description: >-
                           How long a connection may wait for its next request, in seconds. Set it above
                           the idle timeout of the load balancer (`keep-alive`).
@@ -184,18 +272,36 @@ spec:
                         minimum: 1024
                         type: integer
                       sendTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to sendTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      sendTimeoutSeconds:
                         description: How long a client may accept nothing of a response, in seconds.
                         format: int32
                         maximum: 86400
                         minimum: 1
                         type: integer
                       streamIdleTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to streamIdleTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      streamIdleTimeoutSeconds:
                         description: How long a TCP or TLS stream may carry no data, in seconds.
                         format: int32
                         maximum: 86400
                         minimum: 1
                         type: integer
                       udpIdleTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to udpIdleTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      udpIdleTimeoutSeconds:
                         description: How long a UDP flow may carry no datagram, in seconds.
                         format: int32
                         maximum: 86400
@@ -236,6 +342,18 @@ spec:
                         minItems: 1
                         type: array
                     type: object
+                  defaultAllowSourceRanges:
+                    description: >-
+                      The allowed clients; an empty list allows all. The annotation of an Ingress
+                      replaces it (`whitelist-source-range`).
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                        rule: isCIDR(self) || isIP(self)
+                    maxItems: 4096
+                    type: array
                   defaultBackend:
                     description: >-
                       Serves unmatched requests, and the error pages of Ingresses without their own
@@ -248,149 +366,38 @@ spec:
                         minimum: 1
                         type: integer
                       service:
+                        description: Not valid any more.
+                        type: string
+                        x-kubernetes-validations:
+                        - message: was renamed to serviceName; see CHANGELOG.md
+                          rule: "false"
+                      serviceName:
                         description: The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
                         maxLength: 63
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                         type: string
                     required:
-                    - service
+                    - serviceName
                     type: object
+                  defaultDenySourceRanges:
+                    description: >-
+                      Clients that get 403. The annotation of an Ingress replaces it
+                      (`denylist-source-range`).
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                        rule: isCIDR(self) || isIP(self)
+                    maxItems: 4096
+                    type: array
                   defaults:
-                    description: Defaults for the annotations of the same name.
-                    properties:
-                      allowlistSourceRange:
-                        description: Allowed clients; an empty list allows all (`whitelist-source-range`).
-                        items:
-                          maxLength: 49
-                          type: string
-                          x-kubernetes-validations:
-                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
-                            rule: isCIDR(self) || isIP(self)
-                        maxItems: 4096
-                        type: array
-                      customHttpErrors:
-                        description: >-
-                          Statuses for which the default backend serves an error page
-                          (`custom-http-errors`).
-                        items:
-                          format: int32
-                          maximum: 599
-                          minimum: 400
-                          type: integer
-                        maxItems: 200
-                        type: array
-                      denylistSourceRange:
-                        description: Clients that get 403 (`denylist-source-range`).
-                        items:
-                          maxLength: 49
-                          type: string
-                          x-kubernetes-validations:
-                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
-                            rule: isCIDR(self) || isIP(self)
-                        maxItems: 4096
-                        type: array
-                      enableOpentelemetry:
-                        description: >-
-                          Record a span per request, also on HTTPRoutes and GRPCRoutes
-                          (`enable-opentelemetry`).
-                        type: boolean
-                      forceSslRedirect:
-                        description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
-                        type: boolean
-                      opentelemetryTrustIncomingSpan:
-                        description: Continue the client's trace (`opentelemetry-trust-incoming-span`).
-                        type: boolean
-                      preserveTrailingSlash:
-                        description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
-                        type: boolean
-                      proxyBodySize:
-                        description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
-                        format: int64
-                        maximum: 1125899906842624
-                        minimum: 0
-                        type: integer
-                      proxyBufferSize:
-                        description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
-                        format: int32
-                        maximum: 1048576
-                        minimum: 65536
-                        type: integer
-                      proxyBuffering:
-                        description: Buffer the response for a slow client (`proxy-buffering`).
-                        type: boolean
-                      proxyConnectTimeout:
-                        description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
-                        format: int32
-                        maximum: 75
-                        minimum: 1
-                        type: integer
-                      proxyNextUpstream:
-                        description: The conditions for a retry (`proxy-next-upstream`).
-                        items:
-                          enum:
-                          - error
-                          - timeout
-                          - invalid_header
-                          - non_idempotent
-                          - "off"
-                          - http_403
-                          - http_404
-                          - http_429
-                          - http_500
-                          - http_502
-                          - http_503
-                          - http_504
-                          type: string
-                        maxItems: 12
-                        minItems: 1
-                        type: array
-                      proxyNextUpstreamTimeout:
-                        description: >-
-                          The deadline for starting a retry, in seconds; 0 means unlimited
-                          (`proxy-next-upstream-timeout`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 0
-                        type: integer
-                      proxyNextUpstreamTries:
-                        description: The maximum number of attempts (`proxy-next-upstream-tries`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 0
-                        type: integer
-                      proxyReadTimeout:
-                        description: >-
-                          The timeout between two reads from the backend, in seconds
-                          (`proxy-read-timeout`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 1
-                        type: integer
-                      proxyRequestBuffering:
-                        description: >-
-                          Buffer the request body before selecting an endpoint
-                          (`proxy-request-buffering`).
-                        type: boolean
-                      proxySendTimeout:
-                        description: >-
-                          The timeout between two writes to the backend, in seconds
-                          (`proxy-send-timeout`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 1
-                        type: integer
-                      roundRobin:
-                        description: >-
-                          Use round robin instead of preferring endpoints with fewer requests
-                          (`load-balance`).
-                        type: boolean
-                      serviceUpstream:
-                        description: Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
-                        type: boolean
-                      sslRedirect:
-                        description: Redirect to HTTPS if the host has TLS (`ssl-redirect`).
-                        type: boolean
+                    description: Not valid any more.
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.defaults; see CHANGELOG.md
+                      rule: "false"
                   forwarded:
                     description: Trusted proxies in front of the fleet.
                     properties:
@@ -421,7 +428,7 @@ spec:
                         type: array
                     type: object
                   globalAuth:
-                    description: External authentication for every Ingress.
+                    description: External authentication for every Ingress and route.
                     properties:
                       method:
                         description: GET, HEAD or POST (`global-auth-method`).
@@ -445,16 +452,22 @@ spec:
                         maxItems: 64
                         type: array
                       signin:
-                        description: The URL to redirect to on 401 (`global-auth-signin`).
-                        maxLength: 4096
-                        pattern: ^[!-~]*$
+                        description: Not valid any more.
                         type: string
+                        x-kubernetes-validations:
+                        - message: was renamed to signinURL; see CHANGELOG.md
+                          rule: "false"
                       signinRedirectParam:
                         description: >-
                           The query parameter that carries the original URL
                           (`global-auth-signin-redirect-param`).
                         maxLength: 256
                         pattern: ^[-A-Za-z0-9_.]+$
+                        type: string
+                      signinURL:
+                        description: The URL to redirect to on 401 (`global-auth-signin`).
+                        maxLength: 4096
+                        pattern: ^[!-~]*$
                         type: string
                       url:
                         description: The URL of the authentication service (`global-auth-url`).
@@ -527,6 +540,12 @@ spec:
                         description: Add the includeSubDomains directive (`hsts-include-subdomains`).
                         type: boolean
                       maxAge:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to maxAgeSeconds; see CHANGELOG.md
+                          rule: "false"
+                      maxAgeSeconds:
                         description: The max-age directive, in seconds (`hsts-max-age`).
                         format: int32
                         maximum: 2147483647
@@ -536,17 +555,240 @@ spec:
                         description: Add the preload directive (`hsts-preload`).
                         type: boolean
                     type: object
+                  ingress:
+                    description: Settings that apply only to Ingresses.
+                    properties:
+                      annotationsPrefix:
+                        description: The annotation prefix, without the `/` (`--annotations-prefix`).
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                      defaults:
+                        description: Defaults for the annotations of the same name.
+                        properties:
+                          allowlistSourceRange:
+                            description: Not valid any more.
+                            items:
+                              x-kubernetes-int-or-string: true
+                            type: array
+                            x-kubernetes-validations:
+                            - message: was renamed to spec.settings.defaultAllowSourceRanges; see CHANGELOG.md
+                              rule: "false"
+                          customHTTPErrors:
+                            description: >-
+                              Statuses for which the default backend serves an error page
+                              (`custom-http-errors`).
+                            items:
+                              format: int32
+                              maximum: 599
+                              minimum: 400
+                              type: integer
+                            maxItems: 200
+                            type: array
+                          customHttpErrors:
+                            description: Not valid any more.
+                            items:
+                              x-kubernetes-int-or-string: true
+                            type: array
+                            x-kubernetes-validations:
+                            - message: was renamed to customHTTPErrors; see CHANGELOG.md
+                              rule: "false"
+                          denylistSourceRange:
+                            description: Not valid any more.
+                            items:
+                              x-kubernetes-int-or-string: true
+                            type: array
+                            x-kubernetes-validations:
+                            - message: was renamed to spec.settings.defaultDenySourceRanges; see CHANGELOG.md
+                              rule: "false"
+                          enableOpentelemetry:
+                            description: Not valid any more.
+                            type: boolean
+                            x-kubernetes-validations:
+                            - message: was renamed to spec.settings.tracing.enabled; see CHANGELOG.md
+                              rule: "false"
+                          forceSSLRedirect:
+                            description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
+                            type: boolean
+                          forceSslRedirect:
+                            description: Not valid any more.
+                            type: boolean
+                            x-kubernetes-validations:
+                            - message: was renamed to forceSSLRedirect; see CHANGELOG.md
+                              rule: "false"
+                          opentelemetryTrustIncomingSpan:
+                            description: Not valid any more.
+                            type: boolean
+                            x-kubernetes-validations:
+                            - message: was renamed to spec.settings.tracing.trustIncomingSpan; see CHANGELOG.md
+                              rule: "false"
+                          preserveTrailingSlash:
+                            description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
+                            type: boolean
+                          proxyBodySize:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyBodySizeBytes; see CHANGELOG.md
+                              rule: "false"
+                          proxyBodySizeBytes:
+                            description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
+                            format: int64
+                            maximum: 1125899906842624
+                            minimum: 0
+                            type: integer
+                          proxyBufferSize:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyBufferSizeBytes; see CHANGELOG.md
+                              rule: "false"
+                          proxyBufferSizeBytes:
+                            description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
+                            format: int32
+                            maximum: 1048576
+                            minimum: 65536
+                            type: integer
+                          proxyBuffering:
+                            description: Buffer the response for a slow client (`proxy-buffering`).
+                            type: boolean
+                          proxyConnectTimeout:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyConnectTimeoutSeconds; see CHANGELOG.md
+                              rule: "false"
+                          proxyConnectTimeoutSeconds:
+                            description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
+                            format: int32
+                            maximum: 75
+                            minimum: 1
+                            type: integer
+                          proxyNextUpstream:
+                            description: The conditions for a retry (`proxy-next-upstream`).
+                            items:
+                              enum:
+                              - error
+                              - timeout
+                              - invalid_header
+                              - non_idempotent
+                              - "off"
+                              - http_403
+                              - http_404
+                              - http_429
+                              - http_500
+                              - http_502
+                              - http_503
+                              - http_504
+                              type: string
+                            maxItems: 12
+                            minItems: 1
+                            type: array
+                          proxyNextUpstreamTimeout:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyNextUpstreamTimeoutSeconds; see CHANGELOG.md
+                              rule: "false"
+                          proxyNextUpstreamTimeoutSeconds:
+                            description: >-
+                              The deadline for starting a retry, in seconds; 0 means unlimited
+                              (`proxy-next-upstream-timeout`).
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          proxyNextUpstreamTries:
+                            description: The maximum number of attempts (`proxy-next-upstream-tries`).
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          proxyReadTimeout:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyReadTimeoutSeconds; see CHANGELOG.md
+                              rule: "false"
+                          proxyReadTimeoutSeconds:
+                            description: >-
+                              The timeout between two reads from the backend, in seconds
+                              (`proxy-read-timeout`).
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 1
+                            type: integer
+                          proxyRequestBuffering:
+                            description: >-
+                              Buffer the request body before selecting an endpoint
+                              (`proxy-request-buffering`).
+                            type: boolean
+                          proxySendTimeout:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxySendTimeoutSeconds; see CHANGELOG.md
+                              rule: "false"
+                          proxySendTimeoutSeconds:
+                            description: >-
+                              The timeout between two writes to the backend, in seconds
+                              (`proxy-send-timeout`).
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 1
+                            type: integer
+                          roundRobin:
+                            description: >-
+                              Use round robin instead of preferring endpoints with fewer requests
+                              (`load-balance`).
+                            type: boolean
+                          serviceUpstream:
+                            description: Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
+                            type: boolean
+                          sslRedirect:
+                            description: Redirect to HTTPS if the host has TLS (`ssl-redirect`).
+                            type: boolean
+                        type: object
+                      limitStatusCode:
+                        description: >-
+                          The status for requests that exceed a limit (`limit-req-status-code`,
+                          `limit-conn-status-code`).
+                        format: int32
+                        maximum: 599
+                        minimum: 400
+                        type: integer
+                      noRedirectPaths:
+                        description: >-
+                          Ingress paths at or below these are never redirected to HTTPS
+                          (`no-tls-redirect-locations`).
+                        items:
+                          maxLength: 1024
+                          pattern: ^/[!-~]*$
+                          type: string
+                        maxItems: 64
+                        type: array
+                      redirectStatusCode:
+                        description: The status of HTTPS and www redirects (`http-redirect-code`).
+                        enum:
+                        - 301
+                        - 302
+                        - 303
+                        - 307
+                        - 308
+                        format: int32
+                        maximum: 65535
+                        minimum: 0
+                        type: integer
+                    type: object
                   limitStatus:
-                    description: >-
-                      The status for requests that exceed a limit (`limit-req-status-code`,
-                      `limit-conn-status-code`).
-                    format: int32
-                    maximum: 599
-                    minimum: 400
+                    description: Not valid any more.
                     type: integer
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.limitStatusCode; see CHANGELOG.md
+                      rule: "false"
                   noAuthPaths:
                     description: >-
-                      Ingress paths at or below these skip basic and external authentication
+                      Paths at or below these skip basic and external authentication
                       (`no-auth-locations`).
                     items:
                       maxLength: 1024
@@ -555,16 +797,22 @@ spec:
                     maxItems: 64
                     type: array
                   noRedirectPaths:
-                    description: >-
-                      Ingress paths at or below these are never redirected to HTTPS
-                      (`no-tls-redirect-locations`).
+                    description: Not valid any more.
                     items:
-                      maxLength: 1024
-                      pattern: ^/[!-~]*$
-                      type: string
-                    maxItems: 64
+                      x-kubernetes-int-or-string: true
                     type: array
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.noRedirectPaths; see CHANGELOG.md
+                      rule: "false"
                   proxyProtocol:
+                    description: Not valid any more.
+                    items:
+                      x-kubernetes-int-or-string: true
+                    type: array
+                    x-kubernetes-validations:
+                    - message: was renamed to proxyProtocolSourceRanges; see CHANGELOG.md
+                      rule: "false"
+                  proxyProtocolSourceRanges:
                     description: >-
                       Peers that must send a PROXY protocol header; it is not accepted from others
                       (`use-proxy-protocol`, `proxy-real-ip-cidr`).
@@ -597,17 +845,11 @@ spec:
                         type: integer
                     type: object
                   redirectCode:
-                    description: The status of HTTPS and www redirects (`http-redirect-code`).
-                    enum:
-                    - 301
-                    - 302
-                    - 303
-                    - 307
-                    - 308
-                    format: int32
-                    maximum: 65535
-                    minimum: 0
+                    description: Not valid any more.
                     type: integer
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.redirectStatusCode; see CHANGELOG.md
+                      rule: "false"
                   tenancy:
                     description: Permissions and limits of namespaces.
                     properties:
@@ -850,55 +1092,17 @@ spec:
                         minItems: 1
                         type: array
                     type: object
+                  tracing:
+                    description: Which requests are traced, if the proxies have a collector.
+                    properties:
+                      enabled:
+                        description: Record a span per request (`enable-opentelemetry`).
+                        type: boolean
+                      trustIncomingSpan:
+                        description: Continue the client's trace (`opentelemetry-trust-incoming-span`).
+                        type: boolean
+                    type: object
                 type: object
-              listeners:
-                description: "The ports that the proxies listen on: one HTTP and one HTTPS. Defaults to 80 and 443."
-                items:
-                  description: A port that the proxies listen on.
-                  properties:
-                    name:
-                      description: The listener name, unique within the fleet.
-                      maxLength: 63
-                      minLength: 1
-                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
-                      type: string
-                    port:
-                      description: The container port.
-                      format: int32
-                      maximum: 65535
-                      minimum: 1
-                      type: integer
-                    protocol:
-                      description: The protocol.
-                      enum:
-                      - HTTP
-                      - HTTPS
-                      type: string
-                  required:
-                  - name
-                  - port
-                  - protocol
-                  type: object
-                maxItems: 16
-                type: array
-                x-kubernetes-list-map-keys:
-                - name
-                x-kubernetes-list-type: map
-                x-kubernetes-validations:
-                - message: exactly one HTTP and one HTTPS listener are required
-                  rule: >-
-                    self.size() == 2 && self.exists_one(l, l.protocol == 'HTTP') &&
-                    self.exists_one(l, l.protocol == 'HTTPS')
-                - message: listener ports must be unique
-                  rule: self.all(l, self.exists_one(m, m.port == l.port))
-              serviceName:
-                description: >-
-                  The Service that exposes the proxies, in the namespace of the ProxyFleet. Its
-                  addresses are published in the status of the fleet's Ingresses.
-                maxLength: 63
-                minLength: 1
-                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
-                type: string
               workload:
                 description: >-
                   The workload, in the namespace of the ProxyFleet, whose pods may receive this
@@ -1087,747 +1291,12 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               ingress:
-                description: >-
-                  Settings of the proxies, as in a ProxyFleet. Those that concern only Ingresses
-                  have no effect.
-                properties:
-                  accessLog:
-                    description: The access log format (`log-format-upstream`, `disable-access-log`).
-                    enum:
-                    - Json
-                    - IngressNginx
-                    - None
-                    type: string
-                  annotationsPrefix:
-                    description: The annotation prefix, without the `/` (`--annotations-prefix`).
-                    maxLength: 253
-                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
-                    type: string
-                  blockedSources:
-                    description: >-
-                      Clients that get 403 from every Ingress, regardless of its annotations
-                      (`block-cidrs`).
-                    items:
-                      maxLength: 49
-                      type: string
-                      x-kubernetes-validations:
-                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
-                        rule: isCIDR(self) || isIP(self)
-                    maxItems: 4096
-                    type: array
-                  blockedUserAgents:
-                    description: >-
-                      Requests whose User-Agent contains a match of one of these regexes get 403
-                      (`block-user-agents`).
-                    items:
-                      maxLength: 1024
-                      minLength: 1
-                      type: string
-                    maxItems: 256
-                    type: array
-                  clients:
-                    description: Timeouts and limits for clients.
-                    properties:
-                      bodyTimeout:
-                        description: >-
-                          The timeout between two reads of a request body that is being buffered, in
-                          seconds (`client-body-timeout`).
-                        format: int32
-                        maximum: 86400
-                        minimum: 1
-                        type: integer
-                      headerTimeout:
-                        description: >-
-                          The timeout for reading an HTTP/1 request head, in seconds
-                          (`client-header-timeout`).
-                        format: int32
-                        maximum: 86400
-                        minimum: 1
-                        type: integer
-                      keepAliveTimeout:
-                        description: >-
-                          How long a connection may wait for its next request, in seconds. Set it above
-                          the idle timeout of the load balancer (`keep-alive`).
-                        format: int32
-                        maximum: 86400
-                        minimum: 1
-                        type: integer
-                      maxHeaderBytes:
-                        description: >-
-                          The maximum size of the request line and all headers, in bytes
-                          (`large-client-header-buffers`).
-                        format: int32
-                        maximum: 524288
-                        minimum: 1024
-                        type: integer
-                      sendTimeout:
-                        description: How long a client may accept nothing of a response, in seconds.
-                        format: int32
-                        maximum: 86400
-                        minimum: 1
-                        type: integer
-                      streamIdleTimeout:
-                        description: How long a TCP or TLS stream may carry no data, in seconds.
-                        format: int32
-                        maximum: 86400
-                        minimum: 1
-                        type: integer
-                      udpIdleTimeout:
-                        description: How long a UDP flow may carry no datagram, in seconds.
-                        format: int32
-                        maximum: 86400
-                        minimum: 1
-                        type: integer
-                    type: object
-                  compression:
-                    description: Response compression.
-                    properties:
-                      encodings:
-                        description: >-
-                          The content codings, preferred first; an empty list disables compression
-                          (`use-gzip`, `enable-brotli`).
-                        items:
-                          description: A content coding.
-                          enum:
-                          - gzip
-                          - br
-                          - zstd
-                          type: string
-                        maxItems: 3
-                        type: array
-                      minBytes:
-                        description: >-
-                          Responses with a smaller Content-Length are not compressed (`gzip-min-length`,
-                          `brotli-min-length`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 0
-                        type: integer
-                      types:
-                        description: The media types to compress; `*` matches all (`gzip-types`, `brotli-types`).
-                        items:
-                          maxLength: 128
-                          pattern: ^([*]|[-+._a-z0-9]+/[-+._a-z0-9]+)$
-                          type: string
-                        maxItems: 64
-                        minItems: 1
-                        type: array
-                    type: object
-                  defaultBackend:
-                    description: >-
-                      Serves unmatched requests, and the error pages of Ingresses without their own
-                      default backend.
-                    properties:
-                      port:
-                        description: The Service port. Defaults to the first TCP port.
-                        format: int32
-                        maximum: 65535
-                        minimum: 1
-                        type: integer
-                      service:
-                        description: The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
-                        maxLength: 63
-                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
-                        type: string
-                    required:
-                    - service
-                    type: object
-                  defaults:
-                    description: Defaults for the annotations of the same name.
-                    properties:
-                      allowlistSourceRange:
-                        description: Allowed clients; an empty list allows all (`whitelist-source-range`).
-                        items:
-                          maxLength: 49
-                          type: string
-                          x-kubernetes-validations:
-                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
-                            rule: isCIDR(self) || isIP(self)
-                        maxItems: 4096
-                        type: array
-                      customHttpErrors:
-                        description: >-
-                          Statuses for which the default backend serves an error page
-                          (`custom-http-errors`).
-                        items:
-                          format: int32
-                          maximum: 599
-                          minimum: 400
-                          type: integer
-                        maxItems: 200
-                        type: array
-                      denylistSourceRange:
-                        description: Clients that get 403 (`denylist-source-range`).
-                        items:
-                          maxLength: 49
-                          type: string
-                          x-kubernetes-validations:
-                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
-                            rule: isCIDR(self) || isIP(self)
-                        maxItems: 4096
-                        type: array
-                      enableOpentelemetry:
-                        description: >-
-                          Record a span per request, also on HTTPRoutes and GRPCRoutes
-                          (`enable-opentelemetry`).
-                        type: boolean
-                      forceSslRedirect:
-                        description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
-                        type: boolean
-                      opentelemetryTrustIncomingSpan:
-                        description: Continue the client's trace (`opentelemetry-trust-incoming-span`).
-                        type: boolean
-                      preserveTrailingSlash:
-                        description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
-                        type: boolean
-                      proxyBodySize:
-                        description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
-                        format: int64
-                        maximum: 1125899906842624
-                        minimum: 0
-                        type: integer
-                      proxyBufferSize:
-                        description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
-                        format: int32
-                        maximum: 1048576
-                        minimum: 65536
-                        type: integer
-                      proxyBuffering:
-                        description: Buffer the response for a slow client (`proxy-buffering`).
-                        type: boolean
-                      proxyConnectTimeout:
-                        description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
-                        format: int32
-                        maximum: 75
-                        minimum: 1
-                        type: integer
-                      proxyNextUpstream:
-                        description: The conditions for a retry (`proxy-next-upstream`).
-                        items:
-                          enum:
-                          - error
-                          - timeout
-                          - invalid_header
-                          - non_idempotent
-                          - "off"
-                          - http_403
-                          - http_404
-                          - http_429
-                          - http_500
-                          - http_502
-                          - http_503
-                          - http_504
-                          type: string
-                        maxItems: 12
-                        minItems: 1
-                        type: array
-                      proxyNextUpstreamTimeout:
-                        description: >-
-                          The deadline for starting a retry, in seconds; 0 means unlimited
-                          (`proxy-next-upstream-timeout`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 0
-                        type: integer
-                      proxyNextUpstreamTries:
-                        description: The maximum number of attempts (`proxy-next-upstream-tries`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 0
-                        type: integer
-                      proxyReadTimeout:
-                        description: >-
-                          The timeout between two reads from the backend, in seconds
-                          (`proxy-read-timeout`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 1
-                        type: integer
-                      proxyRequestBuffering:
-                        description: >-
-                          Buffer the request body before selecting an endpoint
-                          (`proxy-request-buffering`).
-                        type: boolean
-                      proxySendTimeout:
-                        description: >-
-                          The timeout between two writes to the backend, in seconds
-                          (`proxy-send-timeout`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 1
-                        type: integer
-                      roundRobin:
-                        description: >-
-                          Use round robin instead of preferring endpoints with fewer requests
-                          (`load-balance`).
-                        type: boolean
-                      serviceUpstream:
-                        description: Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
-                        type: boolean
-                      sslRedirect:
-                        description: Redirect to HTTPS if the host has TLS (`ssl-redirect`).
-                        type: boolean
-                    type: object
-                  forwarded:
-                    description: Trusted proxies in front of the fleet.
-                    properties:
-                      addressOnly:
-                        description: Trust only the address, not the scheme, host or port (`enable-real-ip`).
-                        type: boolean
-                      append:
-                        description: >-
-                          Forward a trusted peer's full address list instead of only the client
-                          (`compute-full-forwarded-for`).
-                        type: boolean
-                      header:
-                        description: The header with the address of the client (`forwarded-for-header`).
-                        maxLength: 256
-                        pattern: ^[-A-Za-z0-9_.]+$
-                        type: string
-                      trustedProxies:
-                        description: >-
-                          The only peers whose X-Forwarded headers are trusted (`use-forwarded-headers`,
-                          `proxy-real-ip-cidr`).
-                        items:
-                          maxLength: 49
-                          type: string
-                          x-kubernetes-validations:
-                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
-                            rule: isCIDR(self) || isIP(self)
-                        maxItems: 4096
-                        type: array
-                    type: object
-                  globalAuth:
-                    description: External authentication for every Ingress.
-                    properties:
-                      method:
-                        description: GET, HEAD or POST (`global-auth-method`).
-                        enum:
-                        - GET
-                        - HEAD
-                        - POST
-                        type: string
-                      responseHeaders:
-                        description: >-
-                          Headers to copy from the authentication response to the backend
-                          (`global-auth-response-headers`).
-                        items:
-                          maxLength: 256
-                          type: string
-                          x-kubernetes-validations:
-                          - message: must be a header name, excluding reserved headers such as Host and Connection
-                            rule: >-
-                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
-                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
-                        maxItems: 64
-                        type: array
-                      signin:
-                        description: The URL to redirect to on 401 (`global-auth-signin`).
-                        maxLength: 4096
-                        pattern: ^[!-~]*$
-                        type: string
-                      signinRedirectParam:
-                        description: >-
-                          The query parameter that carries the original URL
-                          (`global-auth-signin-redirect-param`).
-                        maxLength: 256
-                        pattern: ^[-A-Za-z0-9_.]+$
-                        type: string
-                      url:
-                        description: The URL of the authentication service (`global-auth-url`).
-                        maxLength: 4096
-                        pattern: ^(https?|[$]scheme)://[!-~]+$
-                        type: string
-                    required:
-                    - url
-                    type: object
-                  headers:
-                    description: Header settings for all requests and responses.
-                    properties:
-                      allowUnderscores:
-                        description: >-
-                          Forward headers with underscores in their names
-                          (`enable-underscores-in-headers`).
-                        type: boolean
-                      hide:
-                        description: Headers to remove from every response (`hide-headers`).
-                        items:
-                          maxLength: 256
-                          type: string
-                          x-kubernetes-validations:
-                          - message: must be a header name, excluding reserved headers such as Host and Connection
-                            rule: >-
-                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
-                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
-                        maxItems: 64
-                        type: array
-                      request:
-                        additionalProperties:
-                          maxLength: 4096
-                          pattern: ^[!-~]([ -~]*[!-~])?$
-                          type: string
-                        description: >-
-                          Headers to set on every backend request; variables are not expanded
-                          (`proxy-set-headers`).
-                        maxProperties: 32
-                        type: object
-                        x-kubernetes-validations:
-                        - message: >-
-                            each key must be a header name, excluding reserved headers such as Host and
-                            Connection
-                          rule: >-
-                            self.all(k, k.matches('^[-A-Za-z0-9_.]{1,256}$') &&
-                            !k.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$'))
-                      response:
-                        additionalProperties:
-                          maxLength: 4096
-                          pattern: ^[!-~]([ -~]*[!-~])?$
-                          type: string
-                        description: Headers to set on every response; variables are not expanded (`add-headers`).
-                        maxProperties: 32
-                        type: object
-                        x-kubernetes-validations:
-                        - message: >-
-                            each key must be a header name, excluding reserved headers such as Host and
-                            Connection
-                          rule: >-
-                            self.all(k, k.matches('^[-A-Za-z0-9_.]{1,256}$') &&
-                            !k.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$'))
-                    type: object
-                  hsts:
-                    description: Strict-Transport-Security (RFC 6797 section 6.1).
-                    properties:
-                      enabled:
-                        description: Add Strict-Transport-Security to HTTPS responses (`hsts`).
-                        type: boolean
-                      includeSubdomains:
-                        description: Add the includeSubDomains directive (`hsts-include-subdomains`).
-                        type: boolean
-                      maxAge:
-                        description: The max-age directive, in seconds (`hsts-max-age`).
-                        format: int32
-                        maximum: 2147483647
-                        minimum: 0
-                        type: integer
-                      preload:
-                        description: Add the preload directive (`hsts-preload`).
-                        type: boolean
-                    type: object
-                  limitStatus:
-                    description: >-
-                      The status for requests that exceed a limit (`limit-req-status-code`,
-                      `limit-conn-status-code`).
-                    format: int32
-                    maximum: 599
-                    minimum: 400
-                    type: integer
-                  noAuthPaths:
-                    description: >-
-                      Ingress paths at or below these skip basic and external authentication
-                      (`no-auth-locations`).
-                    items:
-                      maxLength: 1024
-                      pattern: ^/[!-~]*$
-                      type: string
-                    maxItems: 64
-                    type: array
-                  noRedirectPaths:
-                    description: >-
-                      Ingress paths at or below these are never redirected to HTTPS
-                      (`no-tls-redirect-locations`).
-                    items:
-                      maxLength: 1024
-                      pattern: ^/[!-~]*$
-                      type: string
-                    maxItems: 64
-                    type: array
-                  proxyProtocol:
-                    description: >-
-                      Peers that must send a PROXY protocol header; it is not accepted from others
-                      (`use-proxy-protocol`, `proxy-real-ip-cidr`).
-                    items:
-                      maxLength: 49
-                      type: string
-                      x-kubernetes-validations:
-                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
-                        rule: isCIDR(self) || isIP(self)
-                    maxItems: 4096
-                    type: array
-                  publicPorts:
-                    description: "The external ports of the fleet: those of its Service, not of its pods."
-                    properties:
-                      http:
-                        description: >-
-                          Used for X-Forwarded-Port. Defaults to 80, or to the port set on the command
-                          line.
-                        format: int32
-                        maximum: 65535
-                        minimum: 1
-                        type: integer
-                      https:
-                        description: >-
-                          Used for X-Forwarded-Port and HTTPS redirects. Defaults to 443, or to the port
-                          set on the command line.
-                        format: int32
-                        maximum: 65535
-                        minimum: 1
-                        type: integer
-                    type: object
-                  redirectCode:
-                    description: The status of HTTPS and www redirects (`http-redirect-code`).
-                    enum:
-                    - 301
-                    - 302
-                    - 303
-                    - 307
-                    - 308
-                    format: int32
-                    maximum: 65535
-                    minimum: 0
-                    type: integer
-                  tenancy:
-                    description: Permissions and limits of namespaces.
-                    properties:
-                      allowedResponseHeaders:
-                        description: The headers that `custom-headers` may set (`global-allowed-response-headers`).
-                        items:
-                          maxLength: 256
-                          type: string
-                          x-kubernetes-validations:
-                          - message: must be a header name, excluding reserved headers such as Host and Connection
-                            rule: >-
-                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
-                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
-                        maxItems: 64
-                        type: array
-                      budget:
-                        description: The memory that each namespace and the whole fleet may use.
-                        properties:
-                          fleetBytes:
-                            description: >-
-                              The total above which new objects are rejected. Served objects may grow to half
-                              as much again.
-                            format: int64
-                            maximum: 1125899906842624
-                            minimum: 0
-                            type: integer
-                          namespaceBytes:
-                            description: >-
-                              The budget for the objects of each namespace. The data that they refer to may
-                              cost half as much again. The newest objects that exceed it are rejected.
-                            format: int64
-                            maximum: 1125899906842624
-                            minimum: 0
-                            type: integer
-                          namespaces:
-                            additionalProperties:
-                              format: int64
-                              maximum: 1125899906842624
-                              minimum: 0
-                              type: integer
-                            description: Budgets for individual namespaces, which replace `namespaceBytes`.
-                            type: object
-                        type: object
-                      crossNamespacePaths:
-                        description: >-
-                          Allow other namespaces to add paths to a host. The owner still controls
-                          certificates, TLS mode and regex mode.
-                        type: boolean
-                      domains:
-                        description: >-
-                          Which namespaces may own which hosts. A `host` entry comes first, and then the
-                          longest `domain`. Without an entry, a host belongs to the namespace that claimed
-                          it first.
-                        items:
-                          properties:
-                            domain:
-                              description: A name such as example.com with everything below it, or `*` for all hosts.
-                              maxLength: 253
-                              pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
-                              type: string
-                            host:
-                              description: One name, one wildcard such as *.example.com, or `*` for the catch-all.
-                              maxLength: 253
-                              pattern: >-
-                                ^([*]|([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
-                              type: string
-                            namespaceSelector:
-                              description: Selects further namespaces by their labels.
-                              minProperties: 1
-                              properties:
-                                matchExpressions:
-                                  description: Further requirements.
-                                  items:
-                                    properties:
-                                      key:
-                                        description: The key of the label.
-                                        maxLength: 317
-                                        type: string
-                                      operator:
-                                        description: How the label relates to the values.
-                                        enum:
-                                        - In
-                                        - NotIn
-                                        - Exists
-                                        - DoesNotExist
-                                        maxLength: 12
-                                        type: string
-                                      values:
-                                        description: The values for In and NotIn.
-                                        items:
-                                          maxLength: 317
-                                          type: string
-                                        maxItems: 256
-                                        type: array
-                                    required:
-                                    - key
-                                    - operator
-                                    type: object
-                                    x-kubernetes-validations:
-                                    - message: must have values for In and NotIn, and none for Exists and DoesNotExist
-                                      rule: >-
-                                        (self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) &&
-                                        size(self.values) > 0)
-                                  maxItems: 8
-                                  minItems: 1
-                                  type: array
-                                matchLabels:
-                                  additionalProperties:
-                                    maxLength: 317
-                                    type: string
-                                  description: Labels that must have these values.
-                                  maxProperties: 64
-                                  minProperties: 1
-                                  type: object
-                              type: object
-                            namespaces:
-                              description: The namespaces that may own it; `*` matches all.
-                              items:
-                                maxLength: 63
-                                pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
-                                type: string
-                              maxItems: 4096
-                              type: array
-                          type: object
-                          x-kubernetes-validations:
-                          - message: must have either domain or host, and namespaces or namespaceSelector
-                            rule: >-
-                              has(self.domain) != has(self.host) && (has(self.namespaces) ||
-                              has(self.namespaceSelector))
-                        maxItems: 10000
-                        type: array
-                      externalNames:
-                        description: >-
-                          Namespaces whose Ingresses may use ExternalName Services. One can point at
-                          another namespace's Service and so bypass its access control.
-                        items:
-                          maxLength: 63
-                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
-                          type: string
-                        maxItems: 4096
-                        type: array
-                      globalAuthOptOut:
-                        description: "Namespaces that may set `enable-global-auth: \"false\"`, and where `auth-url` replaces global authentication."
-                        items:
-                          maxLength: 63
-                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
-                          type: string
-                        maxItems: 4096
-                        type: array
-                      ignoreSnippets:
-                        description: >-
-                          Namespaces where snippets and ModSecurity are ignored with a warning instead of
-                          rejecting the Ingress.
-                        items:
-                          maxLength: 63
-                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
-                          type: string
-                        maxItems: 4096
-                        type: array
-                      requireAssignment:
-                        description: Refuse every host that no entry of `domains` matches, including the catch-all.
-                        type: boolean
-                      requiredPolicies:
-                        description: >-
-                          RoutePolicies that apply to all Ingresses and routes of a domain, or to all
-                          routes of a Gateway. These are not served while the policy is missing or invalid.
-                        items:
-                          properties:
-                            domain:
-                              description: A name such as example.com with everything below it, or `*` for all hosts.
-                              maxLength: 253
-                              pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
-                              type: string
-                            gateway:
-                              description: A Gateway, as NAMESPACE/NAME.
-                              maxLength: 317
-                              pattern: >-
-                                ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
-                              type: string
-                            policy:
-                              description: The RoutePolicy, as NAMESPACE/NAME.
-                              maxLength: 317
-                              pattern: >-
-                                ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
-                              type: string
-                          required:
-                          - policy
-                          type: object
-                          x-kubernetes-validations:
-                          - message: must have either domain or gateway
-                            rule: has(self.domain) != has(self.gateway)
-                        maxItems: 256
-                        type: array
-                      subrequestTargets:
-                        description: "What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a CIDR. Tenants can send any request to these."
-                        items:
-                          maxLength: 253
-                          pattern: ^[-_.:a-z0-9]+(/([*]|[-a-z0-9]+))?$
-                          type: string
-                        maxItems: 256
-                        type: array
-                      unverifiedBackends:
-                        description: "Namespaces that may set `proxy-ssl-verify: \"off\"`."
-                        items:
-                          maxLength: 63
-                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
-                          type: string
-                        maxItems: 4096
-                        type: array
-                    type: object
-                  tls:
-                    description: TLS settings for client connections.
-                    properties:
-                      acme:
-                        description: >-
-                          Order ACME certificates, if the controller has a directory. Set it to false if
-                          the CA cannot reach the fleet.
-                        type: boolean
-                      defaultCertificate:
-                        description: "The Secret for hosts without a certificate: a name in the namespace of the ProxyFleet, or `namespace/name` with a ReferenceGrant. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`)."
-                        maxLength: 317
-                        pattern: >-
-                          ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
-                        type: string
-                      http2:
-                        description: Offer HTTP/2 (`use-http2`).
-                        type: boolean
-                      rejectHandshake:
-                        description: Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
-                        type: boolean
-                      versions:
-                        description: The allowed TLS versions (`ssl-protocols`).
-                        items:
-                          description: A version of TLS.
-                          enum:
-                          - TLSv1.2
-                          - TLSv1.3
-                          type: string
-                        maxItems: 2
-                        minItems: 1
-                        type: array
-                    type: object
+                description: Not valid any more.
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: was renamed to settings; see CHANGELOG.md
+                  rule: "false"
               internalService:
                 description: >-
                   A second Service for the same proxies, whose address is not published. It
@@ -2035,6 +1504,945 @@ spec:
                     - NodePort
                     - ClusterIP
                     type: string
+                type: object
+              settings:
+                description: >-
+                  Settings of the proxies, as in a ProxyFleet. Those that concern only Ingresses
+                  have no effect.
+                properties:
+                  accessLog:
+                    description: Not valid any more.
+                    type: string
+                    x-kubernetes-validations:
+                    - message: was renamed to accessLogFormat; see CHANGELOG.md
+                      rule: "false"
+                  accessLogFormat:
+                    description: The access log format (`log-format-upstream`, `disable-access-log`).
+                    enum:
+                    - JSON
+                    - IngressNginx
+                    - None
+                    type: string
+                  annotationsPrefix:
+                    description: Not valid any more.
+                    type: string
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.annotationsPrefix; see CHANGELOG.md
+                      rule: "false"
+                  blockedSourceRanges:
+                    description: >-
+                      Clients that get 403 from every Ingress and route, regardless of their own
+                      lists (`block-cidrs`).
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                        rule: isCIDR(self) || isIP(self)
+                    maxItems: 4096
+                    type: array
+                  blockedSources:
+                    description: Not valid any more.
+                    items:
+                      x-kubernetes-int-or-string: true
+                    type: array
+                    x-kubernetes-validations:
+                    - message: was renamed to blockedSourceRanges; see CHANGELOG.md
+                      rule: "false"
+                  blockedUserAgents:
+                    description: >-
+                      Requests whose User-Agent contains a match of one of these regexes get 403
+                      (`block-user-agents`).
+                    items:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    maxItems: 256
+                    type: array
+                  clients:
+                    description: Timeouts and limits for clients.
+                    properties:
+                      bodyTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to bodyTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      bodyTimeoutSeconds:
+                        description: >-
+                          The timeout between two reads of a request body that is being buffered, in
+                          seconds (`client-body-timeout`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      headerTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to headerTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      headerTimeoutSeconds:
+                        description: >-
+                          The timeout for reading an HTTP/1 request head, in seconds
+                          (`client-header-timeout`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      keepAliveTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to keepAliveTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      keepAliveTimeoutSeconds:
+                        description: >-
+                          How long a connection may wait for its next request, in seconds. Set it above
+                          the idle timeout of the load balancer (`keep-alive`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      maxHeaderBytes:
+                        description: >-
+                          The maximum size of the request line and all headers, in bytes
+                          (`large-client-header-buffers`).
+                        format: int32
+                        maximum: 524288
+                        minimum: 1024
+                        type: integer
+                      sendTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to sendTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      sendTimeoutSeconds:
+                        description: How long a client may accept nothing of a response, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      streamIdleTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to streamIdleTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      streamIdleTimeoutSeconds:
+                        description: How long a TCP or TLS stream may carry no data, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      udpIdleTimeout:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to udpIdleTimeoutSeconds; see CHANGELOG.md
+                          rule: "false"
+                      udpIdleTimeoutSeconds:
+                        description: How long a UDP flow may carry no datagram, in seconds.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                    type: object
+                  compression:
+                    description: Response compression.
+                    properties:
+                      encodings:
+                        description: >-
+                          The content codings, preferred first; an empty list disables compression
+                          (`use-gzip`, `enable-brotli`).
+                        items:
+                          description: A content coding.
+                          enum:
+                          - gzip
+                          - br
+                          - zstd
+                          type: string
+                        maxItems: 3
+                        type: array
+                      minBytes:
+                        description: >-
+                          Responses with a smaller Content-Length are not compressed (`gzip-min-length`,
+                          `brotli-min-length`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      types:
+                        description: The media types to compress; `*` matches all (`gzip-types`, `brotli-types`).
+                        items:
+                          maxLength: 128
+                          pattern: ^([*]|[-+._a-z0-9]+/[-+._a-z0-9]+)$
+                          type: string
+                        maxItems: 64
+                        minItems: 1
+                        type: array
+                    type: object
+                  defaultAllowSourceRanges:
+                    description: >-
+                      The allowed clients; an empty list allows all. The annotation of an Ingress
+                      replaces it (`whitelist-source-range`).
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                        rule: isCIDR(self) || isIP(self)
+                    maxItems: 4096
+                    type: array
+                  defaultBackend:
+                    description: >-
+                      Serves unmatched requests, and the error pages of Ingresses without their own
+                      default backend.
+                    properties:
+                      port:
+                        description: The Service port. Defaults to the first TCP port.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                      service:
+                        description: Not valid any more.
+                        type: string
+                        x-kubernetes-validations:
+                        - message: was renamed to serviceName; see CHANGELOG.md
+                          rule: "false"
+                      serviceName:
+                        description: The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - serviceName
+                    type: object
+                  defaultDenySourceRanges:
+                    description: >-
+                      Clients that get 403. The annotation of an Ingress replaces it
+                      (`denylist-source-range`).
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                        rule: isCIDR(self) || isIP(self)
+                    maxItems: 4096
+                    type: array
+                  defaults:
+                    description: Not valid any more.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.defaults; see CHANGELOG.md
+                      rule: "false"
+                  forwarded:
+                    description: Trusted proxies in front of the fleet.
+                    properties:
+                      addressOnly:
+                        description: Trust only the address, not the scheme, host or port (`enable-real-ip`).
+                        type: boolean
+                      append:
+                        description: >-
+                          Forward a trusted peer's full address list instead of only the client
+                          (`compute-full-forwarded-for`).
+                        type: boolean
+                      header:
+                        description: The header with the address of the client (`forwarded-for-header`).
+                        maxLength: 256
+                        pattern: ^[-A-Za-z0-9_.]+$
+                        type: string
+                      trustedProxies:
+                        description: >-
+                          The only peers whose X-Forwarded headers are trusted (`use-forwarded-headers`,
+                          `proxy-real-ip-cidr`).
+                        items:
+                          maxLength: 49
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                            rule: isCIDR(self) || isIP(self)
+                        maxItems: 4096
+                        type: array
+                    type: object
+                  globalAuth:
+                    description: External authentication for every Ingress and route.
+                    properties:
+                      method:
+                        description: GET, HEAD or POST (`global-auth-method`).
+                        enum:
+                        - GET
+                        - HEAD
+                        - POST
+                        type: string
+                      responseHeaders:
+                        description: >-
+                          Headers to copy from the authentication response to the backend
+                          (`global-auth-response-headers`).
+                        items:
+                          maxLength: 256
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
+                            rule: >-
+                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
+                        maxItems: 64
+                        type: array
+                      signin:
+                        description: Not valid any more.
+                        type: string
+                        x-kubernetes-validations:
+                        - message: was renamed to signinURL; see CHANGELOG.md
+                          rule: "false"
+                      signinRedirectParam:
+                        description: >-
+                          The query parameter that carries the original URL
+                          (`global-auth-signin-redirect-param`).
+                        maxLength: 256
+                        pattern: ^[-A-Za-z0-9_.]+$
+                        type: string
+                      signinURL:
+                        description: The URL to redirect to on 401 (`global-auth-signin`).
+                        maxLength: 4096
+                        pattern: ^[!-~]*$
+                        type: string
+                      url:
+                        description: The URL of the authentication service (`global-auth-url`).
+                        maxLength: 4096
+                        pattern: ^(https?|[$]scheme)://[!-~]+$
+                        type: string
+                    required:
+                    - url
+                    type: object
+                  headers:
+                    description: Header settings for all requests and responses.
+                    properties:
+                      allowUnderscores:
+                        description: >-
+                          Forward headers with underscores in their names
+                          (`enable-underscores-in-headers`).
+                        type: boolean
+                      hide:
+                        description: Headers to remove from every response (`hide-headers`).
+                        items:
+                          maxLength: 256
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
+                            rule: >-
+                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
+                        maxItems: 64
+                        type: array
+                      request:
+                        additionalProperties:
+                          maxLength: 4096
+                          pattern: ^[!-~]([ -~]*[!-~])?$
+                          type: string
+                        description: >-
+                          Headers to set on every backend request; variables are not expanded
+                          (`proxy-set-headers`).
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            each key must be a header name, excluding reserved headers such as Host and
+                            Connection
+                          rule: >-
+                            self.all(k, k.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                            !k.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$'))
+                      response:
+                        additionalProperties:
+                          maxLength: 4096
+                          pattern: ^[!-~]([ -~]*[!-~])?$
+                          type: string
+                        description: Headers to set on every response; variables are not expanded (`add-headers`).
+                        maxProperties: 32
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            each key must be a header name, excluding reserved headers such as Host and
+                            Connection
+                          rule: >-
+                            self.all(k, k.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                            !k.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$'))
+                    type: object
+                  hsts:
+                    description: Strict-Transport-Security (RFC 6797 section 6.1).
+                    properties:
+                      enabled:
+                        description: Add Strict-Transport-Security to HTTPS responses (`hsts`).
+                        type: boolean
+                      includeSubdomains:
+                        description: Add the includeSubDomains directive (`hsts-include-subdomains`).
+                        type: boolean
+                      maxAge:
+                        description: Not valid any more.
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: was renamed to maxAgeSeconds; see CHANGELOG.md
+                          rule: "false"
+                      maxAgeSeconds:
+                        description: The max-age directive, in seconds (`hsts-max-age`).
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                      preload:
+                        description: Add the preload directive (`hsts-preload`).
+                        type: boolean
+                    type: object
+                  ingress:
+                    description: Settings that apply only to Ingresses.
+                    properties:
+                      annotationsPrefix:
+                        description: The annotation prefix, without the `/` (`--annotations-prefix`).
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                      defaults:
+                        description: Defaults for the annotations of the same name.
+                        properties:
+                          allowlistSourceRange:
+                            description: Not valid any more.
+                            items:
+                              x-kubernetes-int-or-string: true
+                            type: array
+                            x-kubernetes-validations:
+                            - message: was renamed to spec.settings.defaultAllowSourceRanges; see CHANGELOG.md
+                              rule: "false"
+                          customHTTPErrors:
+                            description: >-
+                              Statuses for which the default backend serves an error page
+                              (`custom-http-errors`).
+                            items:
+                              format: int32
+                              maximum: 599
+                              minimum: 400
+                              type: integer
+                            maxItems: 200
+                            type: array
+                          customHttpErrors:
+                            description: Not valid any more.
+                            items:
+                              x-kubernetes-int-or-string: true
+                            type: array
+                            x-kubernetes-validations:
+                            - message: was renamed to customHTTPErrors; see CHANGELOG.md
+                              rule: "false"
+                          denylistSourceRange:
+                            description: Not valid any more.
+                            items:
+                              x-kubernetes-int-or-string: true
+                            type: array
+                            x-kubernetes-validations:
+                            - message: was renamed to spec.settings.defaultDenySourceRanges; see CHANGELOG.md
+                              rule: "false"
+                          enableOpentelemetry:
+                            description: Not valid any more.
+                            type: boolean
+                            x-kubernetes-validations:
+                            - message: was renamed to spec.settings.tracing.enabled; see CHANGELOG.md
+                              rule: "false"
+                          forceSSLRedirect:
+                            description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
+                            type: boolean
+                          forceSslRedirect:
+                            description: Not valid any more.
+                            type: boolean
+                            x-kubernetes-validations:
+                            - message: was renamed to forceSSLRedirect; see CHANGELOG.md
+                              rule: "false"
+                          opentelemetryTrustIncomingSpan:
+                            description: Not valid any more.
+                            type: boolean
+                            x-kubernetes-validations:
+                            - message: was renamed to spec.settings.tracing.trustIncomingSpan; see CHANGELOG.md
+                              rule: "false"
+                          preserveTrailingSlash:
+                            description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
+                            type: boolean
+                          proxyBodySize:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyBodySizeBytes; see CHANGELOG.md
+                              rule: "false"
+                          proxyBodySizeBytes:
+                            description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
+                            format: int64
+                            maximum: 1125899906842624
+                            minimum: 0
+                            type: integer
+                          proxyBufferSize:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyBufferSizeBytes; see CHANGELOG.md
+                              rule: "false"
+                          proxyBufferSizeBytes:
+                            description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
+                            format: int32
+                            maximum: 1048576
+                            minimum: 65536
+                            type: integer
+                          proxyBuffering:
+                            description: Buffer the response for a slow client (`proxy-buffering`).
+                            type: boolean
+                          proxyConnectTimeout:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyConnectTimeoutSeconds; see CHANGELOG.md
+                              rule: "false"
+                          proxyConnectTimeoutSeconds:
+                            description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
+                            format: int32
+                            maximum: 75
+                            minimum: 1
+                            type: integer
+                          proxyNextUpstream:
+                            description: The conditions for a retry (`proxy-next-upstream`).
+                            items:
+                              enum:
+                              - error
+                              - timeout
+                              - invalid_header
+                              - non_idempotent
+                              - "off"
+                              - http_403
+                              - http_404
+                              - http_429
+                              - http_500
+                              - http_502
+                              - http_503
+                              - http_504
+                              type: string
+                            maxItems: 12
+                            minItems: 1
+                            type: array
+                          proxyNextUpstreamTimeout:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyNextUpstreamTimeoutSeconds; see CHANGELOG.md
+                              rule: "false"
+                          proxyNextUpstreamTimeoutSeconds:
+                            description: >-
+                              The deadline for starting a retry, in seconds; 0 means unlimited
+                              (`proxy-next-upstream-timeout`).
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          proxyNextUpstreamTries:
+                            description: The maximum number of attempts (`proxy-next-upstream-tries`).
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                          proxyReadTimeout:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxyReadTimeoutSeconds; see CHANGELOG.md
+                              rule: "false"
+                          proxyReadTimeoutSeconds:
+                            description: >-
+                              The timeout between two reads from the backend, in seconds
+                              (`proxy-read-timeout`).
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 1
+                            type: integer
+                          proxyRequestBuffering:
+                            description: >-
+                              Buffer the request body before selecting an endpoint
+                              (`proxy-request-buffering`).
+                            type: boolean
+                          proxySendTimeout:
+                            description: Not valid any more.
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: was renamed to proxySendTimeoutSeconds; see CHANGELOG.md
+                              rule: "false"
+                          proxySendTimeoutSeconds:
+                            description: >-
+                              The timeout between two writes to the backend, in seconds
+                              (`proxy-send-timeout`).
+                            format: int32
+                            maximum: 2147483647
+                            minimum: 1
+                            type: integer
+                          roundRobin:
+                            description: >-
+                              Use round robin instead of preferring endpoints with fewer requests
+                              (`load-balance`).
+                            type: boolean
+                          serviceUpstream:
+                            description: Send to the cluster IP of a Service, not to its endpoints (`service-upstream`).
+                            type: boolean
+                          sslRedirect:
+                            description: Redirect to HTTPS if the host has TLS (`ssl-redirect`).
+                            type: boolean
+                        type: object
+                      limitStatusCode:
+                        description: >-
+                          The status for requests that exceed a limit (`limit-req-status-code`,
+                          `limit-conn-status-code`).
+                        format: int32
+                        maximum: 599
+                        minimum: 400
+                        type: integer
+                      noRedirectPaths:
+                        description: >-
+                          Ingress paths at or below these are never redirected to HTTPS
+                          (`no-tls-redirect-locations`).
+                        items:
+                          maxLength: 1024
+                          pattern: ^/[!-~]*$
+                          type: string
+                        maxItems: 64
+                        type: array
+                      redirectStatusCode:
+                        description: The status of HTTPS and www redirects (`http-redirect-code`).
+                        enum:
+                        - 301
+                        - 302
+                        - 303
+                        - 307
+                        - 308
+                        format: int32
+                        maximum: 65535
+                        minimum: 0
+                        type: integer
+                    type: object
+                  limitStatus:
+                    description: Not valid any more.
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.limitStatusCode; see CHANGELOG.md
+                      rule: "false"
+                  noAuthPaths:
+                    description: >-
+                      Paths at or below these skip basic and external authentication
+                      (`no-auth-locations`).
+                    items:
+                      maxLength: 1024
+                      pattern: ^/[!-~]*$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  noRedirectPaths:
+                    description: Not valid any more.
+                    items:
+                      x-kubernetes-int-or-string: true
+                    type: array
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.noRedirectPaths; see CHANGELOG.md
+                      rule: "false"
+                  proxyProtocol:
+                    description: Not valid any more.
+                    items:
+                      x-kubernetes-int-or-string: true
+                    type: array
+                    x-kubernetes-validations:
+                    - message: was renamed to proxyProtocolSourceRanges; see CHANGELOG.md
+                      rule: "false"
+                  proxyProtocolSourceRanges:
+                    description: >-
+                      Peers that must send a PROXY protocol header; it is not accepted from others
+                      (`use-proxy-protocol`, `proxy-real-ip-cidr`).
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a CIDR such as 10.0.0.0/8, or an IP address
+                        rule: isCIDR(self) || isIP(self)
+                    maxItems: 4096
+                    type: array
+                  publicPorts:
+                    description: "The external ports of the fleet: those of its Service, not of its pods."
+                    properties:
+                      http:
+                        description: >-
+                          Used for X-Forwarded-Port. Defaults to 80, or to the port set on the command
+                          line.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                      https:
+                        description: >-
+                          Used for X-Forwarded-Port and HTTPS redirects. Defaults to 443, or to the port
+                          set on the command line.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                    type: object
+                  redirectCode:
+                    description: Not valid any more.
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: was renamed to spec.settings.ingress.redirectStatusCode; see CHANGELOG.md
+                      rule: "false"
+                  tenancy:
+                    description: Permissions and limits of namespaces.
+                    properties:
+                      allowedResponseHeaders:
+                        description: The headers that `custom-headers` may set (`global-allowed-response-headers`).
+                        items:
+                          maxLength: 256
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a header name, excluding reserved headers such as Host and Connection
+                            rule: >-
+                              self.matches('^[-A-Za-z0-9_.]{1,256}$') &&
+                              !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
+                        maxItems: 64
+                        type: array
+                      budget:
+                        description: The memory that each namespace and the whole fleet may use.
+                        properties:
+                          fleetBytes:
+                            description: >-
+                              The total above which new objects are rejected. Served objects may grow to half
+                              as much again.
+                            format: int64
+                            maximum: 1125899906842624
+                            minimum: 0
+                            type: integer
+                          namespaceBytes:
+                            description: >-
+                              The budget for the objects of each namespace. The data that they refer to may
+                              cost half as much again. The newest objects that exceed it are rejected.
+                            format: int64
+                            maximum: 1125899906842624
+                            minimum: 0
+                            type: integer
+                          namespaces:
+                            additionalProperties:
+                              format: int64
+                              maximum: 1125899906842624
+                              minimum: 0
+                              type: integer
+                            description: Budgets for individual namespaces, which replace `namespaceBytes`.
+                            type: object
+                        type: object
+                      crossNamespacePaths:
+                        description: >-
+                          Allow other namespaces to add paths to a host. The owner still controls
+                          certificates, TLS mode and regex mode.
+                        type: boolean
+                      domains:
+                        description: >-
+                          Which namespaces may own which hosts. A `host` entry comes first, and then the
+                          longest `domain`. Without an entry, a host belongs to the namespace that claimed
+                          it first.
+                        items:
+                          properties:
+                            domain:
+                              description: A name such as example.com with everything below it, or `*` for all hosts.
+                              maxLength: 253
+                              pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            host:
+                              description: One name, one wildcard such as *.example.com, or `*` for the catch-all.
+                              maxLength: 253
+                              pattern: >-
+                                ^([*]|([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            namespaceSelector:
+                              description: Selects further namespaces by their labels.
+                              minProperties: 1
+                              properties:
+                                matchExpressions:
+                                  description: Further requirements.
+                                  items:
+                                    properties:
+                                      key:
+                                        description: The key of the label.
+                                        maxLength: 317
+                                        type: string
+                                      operator:
+                                        description: How the label relates to the values.
+                                        enum:
+                                        - In
+                                        - NotIn
+                                        - Exists
+                                        - DoesNotExist
+                                        maxLength: 12
+                                        type: string
+                                      values:
+                                        description: The values for In and NotIn.
+                                        items:
+                                          maxLength: 317
+                                          type: string
+                                        maxItems: 256
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                    x-kubernetes-validations:
+                                    - message: must have values for In and NotIn, and none for Exists and DoesNotExist
+                                      rule: >-
+                                        (self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) &&
+                                        size(self.values) > 0)
+                                  maxItems: 8
+                                  minItems: 1
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    maxLength: 317
+                                    type: string
+                                  description: Labels that must have these values.
+                                  maxProperties: 64
+                                  minProperties: 1
+                                  type: object
+                              type: object
+                            namespaces:
+                              description: The namespaces that may own it; `*` matches all.
+                              items:
+                                maxLength: 63
+                                pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                                type: string
+                              maxItems: 4096
+                              type: array
+                          type: object
+                          x-kubernetes-validations:
+                          - message: must have either domain or host, and namespaces or namespaceSelector
+                            rule: >-
+                              has(self.domain) != has(self.host) && (has(self.namespaces) ||
+                              has(self.namespaceSelector))
+                        maxItems: 10000
+                        type: array
+                      externalNames:
+                        description: >-
+                          Namespaces whose Ingresses may use ExternalName Services. One can point at
+                          another namespace's Service and so bypass its access control.
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
+                      globalAuthOptOut:
+                        description: "Namespaces that may set `enable-global-auth: \"false\"`, and where `auth-url` replaces global authentication."
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
+                      ignoreSnippets:
+                        description: >-
+                          Namespaces where snippets and ModSecurity are ignored with a warning instead of
+                          rejecting the Ingress.
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
+                      requireAssignment:
+                        description: Refuse every host that no entry of `domains` matches, including the catch-all.
+                        type: boolean
+                      requiredPolicies:
+                        description: >-
+                          RoutePolicies that apply to all Ingresses and routes of a domain, or to all
+                          routes of a Gateway. These are not served while the policy is missing or invalid.
+                        items:
+                          properties:
+                            domain:
+                              description: A name such as example.com with everything below it, or `*` for all hosts.
+                              maxLength: 253
+                              pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$
+                              type: string
+                            gateway:
+                              description: A Gateway, as NAMESPACE/NAME.
+                              maxLength: 317
+                              pattern: >-
+                                ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                              type: string
+                            policy:
+                              description: The RoutePolicy, as NAMESPACE/NAME.
+                              maxLength: 317
+                              pattern: >-
+                                ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                              type: string
+                          required:
+                          - policy
+                          type: object
+                          x-kubernetes-validations:
+                          - message: must have either domain or gateway
+                            rule: has(self.domain) != has(self.gateway)
+                        maxItems: 256
+                        type: array
+                      subrequestTargets:
+                        description: "What every namespace may name in the URL of a mirror, authentication service or key set, in addition to its own Services and public addresses: a Service as `NAMESPACE/NAME` or `NAMESPACE/*`, a host name, an address or a CIDR. Tenants can send any request to these."
+                        items:
+                          maxLength: 253
+                          pattern: ^[-_.:a-z0-9]+(/([*]|[-a-z0-9]+))?$
+                          type: string
+                        maxItems: 256
+                        type: array
+                      unverifiedBackends:
+                        description: "Namespaces that may set `proxy-ssl-verify: \"off\"`."
+                        items:
+                          maxLength: 63
+                          pattern: ^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                          type: string
+                        maxItems: 4096
+                        type: array
+                    type: object
+                  tls:
+                    description: TLS settings for client connections.
+                    properties:
+                      acme:
+                        description: >-
+                          Order ACME certificates, if the controller has a directory. Set it to false if
+                          the CA cannot reach the fleet.
+                        type: boolean
+                      defaultCertificate:
+                        description: "The Secret for hosts without a certificate: a name in the namespace of the ProxyFleet, or `namespace/name` with a ReferenceGrant. Without it, proxies use a self-signed certificate (`--default-ssl-certificate`)."
+                        maxLength: 317
+                        pattern: >-
+                          ^([a-z0-9]([-a-z0-9]*[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                      http2:
+                        description: Offer HTTP/2 (`use-http2`).
+                        type: boolean
+                      rejectHandshake:
+                        description: Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
+                        type: boolean
+                      versions:
+                        description: The allowed TLS versions (`ssl-protocols`).
+                        items:
+                          description: A version of TLS.
+                          enum:
+                          - TLSv1.2
+                          - TLSv1.3
+                          type: string
+                        maxItems: 2
+                        minItems: 1
+                        type: array
+                    type: object
+                  tracing:
+                    description: Which requests are traced, if the proxies have a collector.
+                    properties:
+                      enabled:
+                        description: Record a span per request (`enable-opentelemetry`).
+                        type: boolean
+                      trustIncomingSpan:
+                        description: Continue the client's trace (`opentelemetry-trust-incoming-span`).
+                        type: boolean
+                    type: object
                 type: object
               strategy:
                 description: >-
@@ -2316,14 +2724,14 @@ spec:
                           maximum: 2147483647
                           minimum: 0
                           type: integer
-                        requests:
-                          description: The number of requests per period.
+                        periodSeconds:
+                          description: The period in seconds. Defaults to 1.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
                           type: integer
-                        seconds:
-                          description: The period in seconds. Defaults to 1.
+                        requests:
+                          description: The number of requests per period.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -2334,7 +2742,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     maxItems: 4
                     type: array
-                  status:
+                  statusCode:
                     description: The status of a request above a limit. Defaults to 429.
                     format: int32
                     maximum: 599
@@ -2448,7 +2856,7 @@ spec:
                     redirect:
                       description: A redirect.
                       properties:
-                        status:
+                        statusCode:
                           description: The status. Defaults to 302.
                           enum:
                           - 301
@@ -2477,14 +2885,14 @@ spec:
                         contentType:
                           description: The Content-Type of the body. Defaults to text/plain.
                           type: string
-                        status:
+                        statusCode:
                           description: The status.
                           format: int32
                           maximum: 599
                           minimum: 200
                           type: integer
                       required:
-                      - status
+                      - statusCode
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     when:

@@ -188,6 +188,8 @@ impl Report {
 
 #[cfg(test)]
 mod tests {
+    use proxy_api::Digest;
+
     use super::*;
 
     #[test]
