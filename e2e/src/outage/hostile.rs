@@ -77,7 +77,7 @@ pub(super) fn objects(addresses: &Addresses) -> Vec<Value> {
         names,
     ];
 
-    let deny = |when: Value| json!({ "rules": [{ "when": [when], "respond": { "status": 403 } }] });
+    let deny = |when: Value| json!({ "rules": [{ "when": [when], "respond": { "statusCode": 403 } }] });
     let case_folding = format!("(?iu){}", r"[\s\S]{0}".repeat(200));
     objects.extend(with_policy("compile", &deny(json!({ "path": { "regex": [case_folding] } }))));
     objects.extend(with_policy("match", &deny(json!({ "header": { "name": "X-A", "regex": [".{0,900}[^a]"] } }))));

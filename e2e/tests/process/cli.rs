@@ -152,7 +152,7 @@ async fn a_deleted_or_rejected_default_fleet_keeps_its_access_control_and_is_not
         up.restart("scalws-controller", "")?;
     }
 
-    shop.write("fleet.yaml", &fleet("ingress: {}"))?;
+    shop.write("fleet.yaml", &fleet("settings: {}"))?;
     up.wait()?;
     operator.run("why ingress/first -n shop", 0, &["is live on 2 of 2"])?;
     assert_eq!(status().await?, 200);

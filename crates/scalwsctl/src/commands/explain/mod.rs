@@ -221,7 +221,7 @@ mod tests {
             let spec = json!({"ingressClassName": "c", "rules": [{"host": "a.test", "http": {"paths": paths}}]});
             object("networking.k8s.io/v1", "Ingress", name, annotations, spec)
         };
-        let rules = json!({"rules": [{"when": [{"path": {"regex": [costly]}}], "respond": {"status": 403}}]});
+        let rules = json!({"rules": [{"when": [{"path": {"regex": [costly]}}], "respond": {"statusCode": 403}}]});
         let canary = json!({
             "nginx.ingress.kubernetes.io/canary": "true",
             "nginx.ingress.kubernetes.io/canary-by-header": "x",

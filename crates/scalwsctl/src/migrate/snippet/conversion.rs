@@ -51,7 +51,7 @@ impl Rule {
 
     /// Returns whether the rule responds with an error status.
     pub(super) fn denies(&self) -> bool {
-        self.action["respond"]["status"].as_u64().is_some_and(|status| status >= 400)
+        self.action["respond"]["statusCode"].as_u64().is_some_and(|status| status >= 400)
     }
 
     pub(super) fn into_value(mut self) -> Value {

@@ -83,7 +83,7 @@ pub(super) fn rules(host: &str, ingresses: &[&NginxIngress], server: &mut Conver
         if !is_covered && !location.rules.iter().all(Rule::denies) {
             return Err(location.directive.unsupported(&format!("no Ingress of {host} has a path that includes it")));
         }
-        if !is_covered && location.rules.iter().any(|rule| rule.action["respond"]["status"] != 404) {
+        if !is_covered && location.rules.iter().any(|rule| rule.action["respond"]["statusCode"] != 404) {
             server.differences.insert(location.directive.describe("paths that no Ingress serves return 404"));
         }
         let outranking = outranking(location, &server.locations, &paths)?;

@@ -225,7 +225,7 @@ impl<'a> Converter<'a> {
         }
         let responds = merged.spec["rules"]
             .as_array()
-            .is_some_and(|rules| rules.iter().any(|rule| rule["respond"]["status"] != 403));
+            .is_some_and(|rules| rules.iter().any(|rule| rule["respond"]["statusCode"] != 403));
         if responds && (!ingress.object.spec.tls.is_empty() || BEFORE_RULES.iter().any(|name| ingress.uses(name))) {
             let text =
                 "the HTTPS redirect, deny lists, limits and CORS preflights now come before the snippet's responses";

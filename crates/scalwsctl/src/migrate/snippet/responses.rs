@@ -66,7 +66,7 @@ pub(super) fn of_return(
             if body.contains('$') || body.len() > config::limits::RULE_BODY_BYTES_MAX {
                 return Err(directive.unsupported("a body must be at most 4 KiB of text without variables"));
             }
-            let respond = json!({ "status": status, "contentType": content_type.of(&when), "body": body });
+            let respond = json!({ "statusCode": status, "contentType": content_type.of(&when), "body": body });
             Ok(Rule { when, action: json!({ "respond": respond }) })
         }
     }

@@ -268,7 +268,7 @@ fn an_ingress_without_paths_is_converted_if_its_snippet_responds_to_every_reques
         let output = convert(text);
         assert_eq!(output.report.objects[0].result, Differs, "{text}: {}", output.remarks());
         let objects = output.objects();
-        assert_eq!(objects[0]["spec"]["rules"][0]["redirect"]["status"], 301);
+        assert_eq!(objects[0]["spec"]["rules"][0]["redirect"]["statusCode"], 301);
         assert_eq!(written(&objects).objects(), objects);
     }
     let conditional = convert("rewrite ^/old$ https://i.test/ permanent;");
