@@ -320,7 +320,7 @@ spec:
   listeners:
   - {name: http, port: 8080, protocol: HTTP}
   - {name: https, port: 8443, protocol: HTTPS}
-  ingress:
+  settings:
     publicPorts:
       http: 80
       https: 443

@@ -649,7 +649,7 @@ spec:
   listeners:
   - {name: http, port: 80, protocol: HTTP}
   - {name: https, port: 443, protocol: HTTPS}
-  ingress:
+  settings:
     publicPorts:
       http: 80
       https: 443

@@ -737,7 +737,7 @@ spec:
   listeners:
   - {name: http, port: 80, protocol: HTTP}
   - {name: https, port: 443, protocol: HTTPS}
-  ingress:
+  settings:
     publicPorts:
       http: 80
       https: 443

@@ -1520,13 +1520,14 @@ spec:
     protocol: TCP
   - port: 53
     protocol: UDP
-  ingress:
-    defaults:
-      proxyBodySize: 67108864
-      sslRedirect: false
+  settings:
     forwarded:
       trustedProxies:
       - 10.0.0.0/24
+    ingress:
+      defaults:
+        proxyBodySizeBytes: 67108864
+        sslRedirect: false
     publicPorts:
       http: 80
       https: 30443
@@ -1609,7 +1610,7 @@ spec:
     replicas: 10
     serviceTypes:
     - ClusterIP
-  ingress:
+  settings:
     forwarded:
       trustedProxies:
       - 10.0.0.0/24

@@ -45,7 +45,7 @@ spec:
   internalService: {{- toYaml . | nindent 4 }}
   {{- end }}
   limits: {{- merge (dict "namespaces" $values.namespaces) $values.limits | toYaml | nindent 4 }}
-  {{- with $values.ingress }}
+  {{- with $values.settings }}
   settings: {{- toYaml . | nindent 4 }}
   {{- end }}
   pod: {{- $pod | nindent 4 }}
