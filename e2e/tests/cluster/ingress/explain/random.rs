@@ -7,7 +7,7 @@ use testkit::Rng;
 use crate::ingress::fixture::IngressFixture;
 use crate::ingress::fixture::client::Request;
 use crate::ingress::fixture::objects::{backend, fleet, ingress, object, rule, service, tls_secret};
-use crate::ingress::fixture::pods::POD_NETWORKS;
+use crate::ingress::fixture::pods::{POD_NETWORKS, SERVICE_PORT};
 
 /// A marker placed wherever users put credentials.
 pub(super) const TOKEN: &str = "planted-token";
@@ -124,7 +124,7 @@ const HEADERS: [(&str, &str); 10] = [
 
 /// Returns the Services, Secrets and ConfigMaps that all seeds share.
 pub(super) fn base_objects(fixture: &IngressFixture) -> Result<Vec<Value>> {
-    let mut objects = Vec::from(service(&fixture.pods, "shop/auth", &["auth"]));
+    let mut objects = Vec::new();
     for namespace in ["shop", "blog", "scalws"] {
         let named = |name: &str| format!("{namespace}/{name}");
         for (name, pods) in [("web", 2), ("api", 1), ("next", 1), ("errors", 1), ("empty", 0)] {
@@ -146,6 +146,7 @@ pub(super) fn base_objects(fixture: &IngressFixture) -> Result<Vec<Value>> {
             object("v1", "ConfigMap", &named("headers"), json!({"data": {"x-token": TOKEN}})),
         ]);
     }
+    objects.extend(service(&fixture.pods, "shop/auth", &["auth"]));
     Ok(objects)
 }
 
@@ -197,7 +198,7 @@ fn gateway_api(rng: &mut Rng) -> Vec<Value> {
     }
     let auth = |max_size: u32| {
         let http = json!({"allowedHeaders": ["tell-auth"], "allowedResponseHeaders": ["x-user"]});
-        let service = json!({"name": "auth", "port": 80});
+        let service = json!({"name": "auth", "port": SERVICE_PORT});
         let auth =
             json!({"protocol": "HTTP", "backendRef": service, "http": http, "forwardBody": {"maxSize": max_size}});
         json!({"type": "ExternalAuth", "externalAuth": auth})
@@ -212,7 +213,7 @@ fn gateway_api(rng: &mut Rng) -> Vec<Value> {
     ];
     let rules = ["/", "/a"].map(|path| {
         let filters: Vec<_> = (0..rng.index(3)).map(|_| rng.pick(&filters).clone()).collect();
-        let backend = json!({"name": rng.pick(&["web", "api", "empty"]), "port": 80});
+        let backend = json!({"name": rng.pick(&["web", "api", "empty"]), "port": SERVICE_PORT});
         json!({"matches": [{"path": {"value": path}}], "filters": filters, "backendRefs": [backend]})
     });
     objects.push(of_api("HTTPRoute", "shop/r", json!({"parentRefs": [{"name": "g"}], "rules": rules})));
