@@ -43,7 +43,7 @@ enum Benchmark {
   cargo xtask bench push --parts churn     one part of a benchmark
   cargo xtask bench push -- --help         the options of a benchmark
 
-The first run builds the release binaries, which takes about half an hour on two cores.")]
+The first run builds the binaries with the `dist` profile, which takes about half an hour on two cores.")]
 pub(crate) struct Options {
     benchmark: Benchmark,
     /// Arguments passed to the benchmark
@@ -63,7 +63,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Cluster => "cluster",
         Benchmark::Combined => "combined",
         Benchmark::Outage => {
-            command::succeed(cargo(["build", "--release", "-p", "e2e", "--bin", "echo-server"]))?;
+            command::succeed(cargo(["build", "--profile=dist", "-p", "e2e", "--bin", "echo-server"]))?;
             "outage"
         }
         Benchmark::Counts => "counts",
@@ -72,9 +72,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     };
     if !matches!(options.benchmark, Benchmark::Translate | Benchmark::Counts) {
         // The bench starts the shipped binaries.
-        binaries::build(true)?;
+        binaries::build(binaries::Profile::Dist)?;
     }
-    let mut bench = cargo(["run", "--release", "-p", "e2e", "--bin", "bench"]);
+    let mut bench = cargo(["run", "--profile=dist", "-p", "e2e", "--bin", "bench"]);
     if matches!(options.benchmark, Benchmark::Counts) {
         bench.args(["--features", "count-allocations"]);
     }
@@ -84,7 +84,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// Runs a bench target of `scalwsd`.
 fn run_in_proxy(name: &str, args: &[String]) -> Result<()> {
-    let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", name, "--"]);
+    let mut bench = cargo(["bench", "--profile=dist", "-p", "scalwsd", "--bench", name, "--"]);
     bench.args(args);
     command::succeed(bench)
 }

@@ -159,7 +159,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         return Ok(());
     }
-    let product = binaries::build(options.release)?.join("scalwsctl");
+    let profile = if options.release { binaries::Profile::Release } else { binaries::Profile::Dev };
+    let product = binaries::build(profile)?.join("scalwsctl");
     let requirements =
         std::fs::read_to_string(root.join(FOLDER).join("requirements.txt")).context("requirements.txt")?;
     let environment = python::environment("cases", &requirements)?;

@@ -49,7 +49,7 @@ fn section(title: &str, help: &str) -> String {
 }
 
 fn cli_page() -> Result<String> {
-    let directory = binaries::build(false)?;
+    let directory = binaries::build(binaries::Profile::Dev)?;
     let mut page = CLI_HEAD.to_owned();
     for program in binaries::NAMES {
         let binary = directory.join(program);

@@ -69,7 +69,7 @@ enum Verb {
     },
     /// Fuzz the decoders and the router
     Fuzz(fuzz::Options),
-    /// Run a benchmark on a release build
+    /// Run a benchmark on binaries that are built as they are shipped
     Bench(bench::Options),
     /// Run the long checks: all seeds, full model check, soak, planted bugs, counts and fuzzing
     Nightly(nightly::Options),

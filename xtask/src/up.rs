@@ -40,7 +40,8 @@ fn arguments(user: &[String], default_dir: &str) -> Vec<String> {
 pub(crate) fn run(options: &Options) -> Result<()> {
     // Everything after the directory is collected into `args`, also our own flag.
     let release = options.release || options.args.iter().any(|arg| arg == "--release");
-    let binary = binaries::build(release)?.join("scalwsctl");
+    let profile = if release { binaries::Profile::Release } else { binaries::Profile::Dev };
+    let binary = binaries::build(profile)?.join("scalwsctl");
     // Paths are relative to the user's working directory, which may not be the root.
     let shop = repository::root().join(DEFAULT_DIR);
     let default_dir = if Path::new(DEFAULT_DIR).is_dir() { DEFAULT_DIR.into() } else { shop.to_string_lossy() };

@@ -153,7 +153,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             machine::require_root()?;
             // Fail before the long build.
             scripts::require_running(&state.folder())?;
-            scripts::images(&state.folder(), &binaries.clone().map_or_else(|| binaries::build(false), Ok)?, tag)
+            scripts::images(
+                &state.folder(),
+                &binaries.clone().map_or_else(|| binaries::build(binaries::Profile::Dev), Ok)?,
+                tag,
+            )
         }
         Verb::Down(state) => scripts::down(&state.folder()),
         Verb::Enter(EnterOptions { state, node, net_only, command }) => {

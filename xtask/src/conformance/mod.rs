@@ -59,7 +59,7 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     cluster::prepare()?;
     let suite = suite::binaries()?;
-    let binaries = options.binaries.clone().map_or_else(|| binaries::build(false), Ok)?;
+    let binaries = options.binaries.clone().map_or_else(|| binaries::build(binaries::Profile::Dev), Ok)?;
     let output = repository::target().join("conformance");
     let began = Instant::now();
     let cluster = Cluster::start(output.join("cluster"), options.keep)?;

@@ -58,7 +58,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let helm = charts::find_helm()?;
     let output = empty_output(options.output.as_deref())?;
 
-    let binaries = options.binaries.clone().map_or_else(|| binaries::build(!options.dev), Ok)?;
+    let profile = if options.dev { binaries::Profile::Dev } else { binaries::Profile::Dist };
+    let binaries = options.binaries.clone().map_or_else(|| binaries::build(profile), Ok)?;
     if !options.dev {
         binaries::NAMES.iter().try_for_each(|name| refuse_test_hooks(&binaries.join(name)))?;
     }

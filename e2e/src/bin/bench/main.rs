@@ -79,7 +79,10 @@ fn main() -> anyhow::Result<()> {
     let Cli { what, baseline, pairs, measure_only } = Cli::parse();
     let baseline = baseline.filter(|_| !measure_only).map(std::path::absolute).transpose()?;
     if let Some(path) = baseline.as_ref().filter(|path| !path.is_file() && !path.join("scalwsd").is_file()) {
-        bail!("--baseline: {} has no binaries; build them with `cargo build --release` at that commit", path.display());
+        bail!(
+            "--baseline: {} has no binaries; build them with `cargo build --profile dist` at that commit",
+            path.display()
+        );
     }
     match (&what, &baseline) {
         // These alternate between the binaries themselves.
