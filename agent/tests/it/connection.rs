@@ -1,7 +1,7 @@
 //! Tests the connection and the driver against a real push server and a fake `scalwsd`.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use agent::connection;
 use agent::connection::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
@@ -222,11 +222,11 @@ async fn applies_publications_and_reconnects_after_a_controller_restart() {
     until("the stream is lost", || status.connected.get() == 0).await;
     assert!(status.is_ready(), "without a controller it stays ready");
     let controller = Controller::start(&ca, &addresses, 2);
-    let began = Instant::now();
+    let mut deadline = testkit::Deadline::after(Duration::from_secs(2));
     let published =
         controller.handler.fleet.publish(FleetChange { puts: vec![item("c", "1", &[])], ..FleetChange::default() });
     until("the new controller's configuration is applied", || controller.applied(published.root)).await;
-    assert!(began.elapsed() < Duration::from_secs(2), "it was found after {:?}", began.elapsed());
+    assert!(!deadline.has_passed(), "the agent took more than 2 s to find the controller");
     assert_eq!(fake.scalwsd.lock().unwrap().root(), published.root);
 
     // A restarted scalwsd runs the accepted state without a new push.

@@ -153,7 +153,7 @@ async fn the_admin_client_distinguishes_errors() {
     assert!(matches!(refused, Err(AdminError::Refused { status: 422, .. })), "{refused:?}");
     let mut closed = client.closed();
     fake.kill();
-    tokio::time::timeout(Duration::from_secs(10), closed.wait_for(|closed| *closed)).await.unwrap().unwrap();
+    testkit::within(Duration::from_secs(10), closed.wait_for(|closed| *closed)).await.unwrap().unwrap();
     assert!(client.is_closed());
     assert!(matches!(client.config().await, Err(AdminError::Gone { .. })));
 }

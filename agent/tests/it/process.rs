@@ -1,7 +1,7 @@
 //! Starts the `scalws-agent` binary.
 
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use pki::join_token::{Claims, JoinKey};
 use push::fleet::FleetChange;
@@ -19,12 +19,7 @@ fn volume() -> tempfile::TempDir {
 }
 
 fn end(mut child: Child) -> Output {
-    let began = Instant::now();
-    while child.try_wait().unwrap().is_none() {
-        assert!(began.elapsed() < Duration::from_secs(10), "it ends within 10 s");
-        // sleep: polling interval.
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    testkit::until(Duration::from_secs(10), "it exits", || Ok(child.try_wait()?.is_some())).unwrap();
     child.wait_with_output().unwrap()
 }
 
@@ -128,13 +123,11 @@ fn enrolls_with_a_join_token_and_exits_on_sigterm() {
         let mut child = start();
         // Closing stdin does not stop an unsupervised agent.
         drop(child.stdin.take());
-        let began = Instant::now();
-        while !accepting.has_event(|event| matches!(event, Event::Welcomed)) {
-            assert!(child.try_wait().unwrap().is_none(), "it ended by itself");
-            assert!(began.elapsed() < Duration::from_secs(10), "it is served within 10 s");
-            // sleep: polling interval.
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        let served = testkit::until(Duration::from_secs(10), "it is served", || {
+            assert!(child.try_wait()?.is_none(), "it exited by itself");
+            Ok(accepting.has_event(|event| matches!(event, Event::Welcomed)))
+        });
+        served.unwrap();
         rustix::process::kill_process(rustix::process::Pid::from_child(&child), signal).unwrap();
         let output = end(child);
         let reported = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use controller::admin::{self, Api};
@@ -160,7 +160,7 @@ impl Controller {
                 changed.changed().await.unwrap();
             }
         };
-        assert!(tokio::time::timeout(LIMIT, holds).await.is_ok(), "never: {what}");
+        assert!(testkit::within(LIMIT, holds).await.is_some(), "never: {what}");
     }
 }
 
@@ -189,7 +189,7 @@ async fn wait_returns_when_the_last_named_agent_is_current() {
     assert_eq!(response["lagging"][0]["agent"], "replica-1");
     assert!(!waiting.is_finished());
     controller.apply("replica-1", Vec::new());
-    let (code, response) = tokio::time::timeout(LIMIT, waiting).await.unwrap().unwrap();
+    let (code, response) = testkit::within(LIMIT, waiting).await.unwrap().unwrap();
     assert_eq!((code, &response["live"]), (200, &json!(true)), "{response}");
     assert_eq!(response["generations"]["scalws/default"], 1);
 }
@@ -455,10 +455,12 @@ async fn debug_views_and_metrics_contain_no_secrets() {
 async fn many_edits_at_once_lead_to_few_generations_and_none_is_lost() {
     let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
-    let begun = Instant::now();
-    for i in 0..200 {
-        controller.write_manifest(&format!("i{i}.yaml"), &ingress(&format!("i{i}"), &format!("h{i}.example")));
-    }
+    // The worker cannot publish without the report's lock, so the edits queue up.
+    controller.publisher.report.read(|_| {
+        for i in 0..200 {
+            controller.write_manifest(&format!("i{i}.yaml"), &ingress(&format!("i{i}"), &format!("h{i}.example")));
+        }
+    });
     controller.worker.rescan().await.unwrap();
     assert_eq!(controller.active_objects(), 204);
     let resources = controller
@@ -468,7 +470,7 @@ async fn many_edits_at_once_lead_to_few_generations_and_none_is_lost() {
         .unwrap()
         .with(|f| f.resources().filter(|(k, _)| &*k.kind == "fragment").count());
     assert_eq!(resources, 202);
-    assert!(controller.generation() <= 202, "{} generations in {:?}", controller.generation(), begun.elapsed());
+    assert!(controller.generation() <= 5, "{} generations", controller.generation());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -93,7 +93,7 @@ impl Controller {
     }
 
     async fn catch_up(&self) {
-        tokio::time::timeout(LIMIT, self.worker.rescan()).await.expect("in time").unwrap();
+        testkit::within(LIMIT, self.worker.rescan()).await.expect("in time").unwrap();
     }
 
     fn fleets(&self) -> Vec<String> {

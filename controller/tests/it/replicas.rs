@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use fake_apiserver::http::Running;
@@ -168,10 +168,10 @@ impl Replica {
 }
 
 pub(crate) async fn until<F: Future<Output = bool>>(what: &str, replicas: &[&Replica], mut holds: impl FnMut() -> F) {
-    let end = Instant::now() + LIMIT;
+    let mut deadline = testkit::Deadline::after(LIMIT);
     while !holds().await {
         let stderr = || replicas.iter().map(|replica| replica.stderr()).collect::<Vec<_>>().join("\n");
-        assert!(Instant::now() < end, "not within {LIMIT:?}: {what}\n{}", stderr());
+        assert!(!deadline.has_passed(), "not within {LIMIT:?}: {what}\n{}", stderr());
         // sleep: polls a condition.
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -10,17 +10,20 @@ use anyhow::{Result, ensure};
 use tokio::time::Instant;
 
 /// A time limit for an idle machine. It runs more slowly while more tasks are runnable than there are CPUs.
-struct Deadline {
+#[derive(Debug)]
+pub struct Deadline {
     remaining: Duration,
     checked: Instant,
 }
 
 impl Deadline {
-    fn after(timeout: Duration) -> Deadline {
+    /// Starts the time limit.
+    pub fn after(timeout: Duration) -> Deadline {
         Deadline { remaining: timeout, checked: Instant::now() }
     }
 
-    fn has_passed(&mut self) -> bool {
+    /// Returns whether the limit is used up. The current load counts for the time since the previous call.
+    pub fn has_passed(&mut self) -> bool {
         let now = Instant::now();
         self.remaining = self.remaining.saturating_sub((now - self.checked).div_f64(overload()));
         self.checked = now;

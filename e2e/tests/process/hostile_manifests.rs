@@ -206,9 +206,9 @@ async fn an_empty_directory_pauses_updates_only_after_a_restart() -> Result<()> 
     fs::rename(full.join("shop"), shop.manifests().join("shop"))?;
     up.wait()?;
     // The echo servers watch the directory separately and can lag behind the proxies.
-    let begin = Instant::now();
+    let mut deadline = testkit::Deadline::after(TIMEOUT);
     while get(up.file().http, "assets.example.com", "/").await?.echo("service") != "shop/assets" {
-        ensure!(begin.elapsed() < TIMEOUT, "the added manifests are not served\n{}", up.logs());
+        ensure!(!deadline.has_passed(), "the added manifests are not served\n{}", up.logs());
     }
     // The restart below needs the object count, which is persisted asynchronously.
     let remembered = || {
@@ -252,9 +252,9 @@ mod serial {
         let (broken, unknown) = testkit::scaled((2_500, 1_000), (50_000, 20_000));
         shop.write("flood.yaml", &(0..broken).map(object).collect::<String>())?;
         shop.write("many.yaml", &(0..unknown).map(object).map(|o| o.replace("spec: [\n", "")).collect::<String>())?;
-        let begin = Instant::now();
+        let mut deadline = testkit::Deadline::after(Duration::from_secs(10));
         ensure_still_serving(&shop, &up, "after.example.com").await?;
-        ensure!(begin.elapsed() < Duration::from_secs(10), "an unrelated change took {:?}", begin.elapsed());
+        ensure!(!deadline.has_passed(), "an unrelated change took more than 10 s");
         let events = up.events("File//flood.yaml")?;
         ensure!(
             events.len() == 1_001 && events[1_000].contains(&format!("{} more findings", broken - 1_000)),

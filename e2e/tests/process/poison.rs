@@ -30,11 +30,12 @@ async fn unrelated_change(shop: &Shop, up: &Up, turn: usize) -> Result<Duration>
     shop.write(&format!("shop/{name}.yaml"), &ingress("shop", &name, &host, "assets", 8080))?;
     // Connections are spread over both proxies, so require several successes in a row.
     let mut right = 0;
+    let mut deadline = testkit::Deadline::after(TIMEOUT);
     while right < 6 {
         // A crash can abort the request. Check the backend, because the example's catch-all also returns 200.
         let response = get(up.file().http, &host, "/").await.map(|reply| reply.echo("service"));
         right = if matches!(response.as_deref(), Ok("shop/assets")) { right + 1 } else { 0 };
-        ensure!(start.elapsed() < TIMEOUT, "{host} still returns {response:?}\n{}", up.logs());
+        ensure!(!deadline.has_passed(), "{host} still returns {response:?}\n{}", up.logs());
     }
     Ok(start.elapsed())
 }
@@ -134,11 +135,12 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
 
 /// Waits until both proxies return `status` for a host.
 async fn both_answer(up: &Up, host: &str, status: StatusCode) -> Result<()> {
-    let (start, mut right) = (Instant::now(), 0);
+    let mut deadline = testkit::Deadline::after(OTHERS);
+    let mut right = 0;
     while right < 6 {
         let response = get(up.file().http, host, "/").await.map(|reply| reply.status);
         right = if response.as_ref().is_ok_and(|response| *response == status) { right + 1 } else { 0 };
-        ensure!(start.elapsed() < OTHERS, "{host} returns {response:?} after {OTHERS:?}\n{}", up.logs());
+        ensure!(!deadline.has_passed(), "{host} returns {response:?} after {OTHERS:?}\n{}", up.logs());
     }
     Ok(())
 }

@@ -193,7 +193,7 @@ fn refused(status: &tonic::Status) -> Result<()> {
 
 fn block_on<T>(what: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async { tokio::time::timeout(LIMIT, what).await.context("no response")? })
+    runtime.block_on(async { testkit::within(LIMIT, what).await.context("no response")? })
 }
 
 /// Only a valid certificate of a declared fleet receives any configuration.

@@ -86,9 +86,9 @@ impl Controller {
     }
 
     pub(crate) async fn until(&self, what: &str, mut holds: impl AsyncFnMut(&Controller) -> bool) {
-        let deadline = tokio::time::Instant::now() + LIMIT;
+        let mut deadline = testkit::Deadline::after(LIMIT);
         while !holds(self).await {
-            if tokio::time::Instant::now() >= deadline {
+            if deadline.has_passed() {
                 panic!("never: {what}; objects {:?}, watches {:?}", self.objects().await, self.watches.all());
             }
             // sleep: polls the cluster state, which has no change notification.
@@ -119,14 +119,14 @@ impl Controller {
 
     /// Waits until everything that the API server has is published.
     pub(crate) async fn caught_up(&self) {
-        let caught_up = tokio::time::timeout(LIMIT, self.worker.catch_up()).await;
+        let caught_up = testkit::within(LIMIT, self.worker.catch_up()).await;
         let states = || self.watches.all();
-        caught_up.unwrap_or_else(|_| panic!("never caught up: {:?}", states())).unwrap();
+        caught_up.unwrap_or_else(|| panic!("never caught up: {:?}", states())).unwrap();
     }
 
     /// Syncs with the API server and returns the reason if updates are paused.
     pub(crate) async fn paused(&self) -> Option<String> {
-        match tokio::time::timeout(LIMIT, self.worker.rescan()).await.unwrap().unwrap() {
+        match testkit::within(LIMIT, self.worker.rescan()).await.unwrap().unwrap() {
             Scan::Published(_) => None,
             Scan::Paused(why) => Some(why),
         }

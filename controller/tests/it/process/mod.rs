@@ -233,7 +233,7 @@ async fn a_controller_that_was_killed_comes_back_with_a_higher_epoch_and_sends_n
     assert_eq!(volume.lock().unwrap().applied.unwrap().epoch, 1);
     running.signal(rustix::process::Signal::KILL);
     running.end();
-    tokio::time::timeout(LIMIT, agent.ended()).await.unwrap();
+    testkit::within(LIMIT, agent.ended()).await.unwrap();
     // The agent has seen a later epoch than the counter.
     volume.lock().unwrap().highest_epoch = 40;
     let mut running = supervisor.start();

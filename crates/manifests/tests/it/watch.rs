@@ -87,11 +87,15 @@ impl Fixture {
 
     /// Processes events until the condition holds.
     fn until(&mut self, what: &str, condition: impl Fn(&Fixture) -> bool) {
-        let deadline = Instant::now() + LIMIT;
+        let mut deadline = testkit::Deadline::after(LIMIT);
         while !condition(self) {
-            let now = Instant::now();
-            assert!(now < deadline, "timed out: {what}; objects {:?}, findings {:?}", self.names(), self.findings);
-            self.directory.wait(deadline);
+            assert!(
+                !deadline.has_passed(),
+                "timed out: {what}; objects {:?}, findings {:?}",
+                self.names(),
+                self.findings
+            );
+            self.directory.wait(Instant::now() + LIMIT);
             let update = self.directory.step(Instant::now());
             self.take(update);
         }
@@ -252,10 +256,10 @@ fn a_large_duplicate_takes_over_quickly_and_findings_name_the_new_owner() {
     let many: String = (0..objects).map(|n| format!("---\n{}", config_map(&format!("m{n}"), "1"))).collect();
     let mut fixture = Fixture::with(&[("a.yaml", &many), ("b.yaml", &many), ("c.yaml", &config_map("m0", "1"))]);
     assert_eq!(fixture.reasons("b.yaml").len(), 1_001);
-    let begin = Instant::now();
+    let mut deadline = testkit::Deadline::after(LIMIT);
     fs::remove_file(fixture.root.join("a.yaml")).unwrap();
     fixture.until("the copy has all objects", |f| f.reasons("b.yaml").is_empty());
-    assert!(begin.elapsed() < LIMIT, "it took {:?}", begin.elapsed());
+    assert!(!deadline.has_passed(), "it took more than {LIMIT:?}");
     assert_eq!(fixture.objects.len(), objects);
     let message = &fixture.findings[Path::new("c.yaml")][0].message;
     assert!(message.contains("already in the file b.yaml"), "{message}");

@@ -34,7 +34,7 @@ use crate::model::Volume;
 const LIMIT: Duration = Duration::from_secs(20);
 
 async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(LIMIT, future).await.unwrap_or_else(|_| panic!("{what}: not within {LIMIT:?}"))
+    testkit::within(LIMIT, future).await.unwrap_or_else(|| panic!("{what}: not within {LIMIT:?}"))
 }
 
 struct TestHandler {

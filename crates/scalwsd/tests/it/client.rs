@@ -15,7 +15,7 @@ use tokio_rustls::client::TlsStream;
 
 /// Awaits `future` and panics after 20 s.
 pub(crate) async fn within<F: Future>(future: F) -> F::Output {
-    tokio::time::timeout(Duration::from_secs(20), future).await.expect("it took longer than 20 s")
+    testkit::within(Duration::from_secs(20), future).await.expect("it took longer than 20 s")
 }
 
 #[derive(Clone, Debug)]

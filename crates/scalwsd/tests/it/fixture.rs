@@ -248,7 +248,7 @@ pub(crate) fn host(port: u16, domain: &str, tls: Option<HostTls>) -> Edit {
 /// A host with the options that translation gives to a listener of a Gateway.
 pub(crate) fn gateway_listener(port: u16, domain: &str, mut tls: Option<HostTls>) -> Edit {
     if let Some(HostTls::Terminate { fallback, .. }) = &mut tls {
-        *fallback = config::UnknownName::Refuse;
+        *fallback = UnknownName::Refuse;
     }
     let options =
         config::HostOptions { strict_sni: true, omit_hsts: true, grpc_errors: true, routes_health_checks: true };

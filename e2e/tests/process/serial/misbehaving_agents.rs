@@ -185,7 +185,7 @@ async fn changes(
         let began = Instant::now();
         controller.write("cluster.yaml", &manifests(*next))?;
         let there = good.members.wait_for(|members| members.contains(&wanted));
-        tokio::time::timeout(TIMEOUT, there).await.with_context(|| format!("{wanted} did not arrive"))??;
+        testkit::within(TIMEOUT, there).await.with_context(|| format!("{wanted} did not arrive"))??;
         took.push(began.elapsed());
     }
     Ok(took)
