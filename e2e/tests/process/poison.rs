@@ -93,8 +93,9 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
     let before = median_latency(&shop, &up, 0..5).await?;
     shop.write("shop/poison.yaml", &poisoned(service))?;
     for turn in 5..8 {
+        let mut deadline = testkit::Deadline::after(OTHERS);
         let took = unrelated_change(&shop, &up, turn).await?;
-        ensure!(took < OTHERS, "with the poison others waited {took:?}, without it {before:?}\n{}", up.logs());
+        ensure!(!deadline.has_passed(), "with the poison others waited {took:?}, without it {before:?}\n{}", up.logs());
     }
     up.wait()?;
     ensure_owner_warned(&up, word)?;

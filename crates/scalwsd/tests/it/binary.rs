@@ -508,13 +508,13 @@ fn a_crashing_or_hung_reload_restarts_the_worker_without_blocking_requests() {
         if word == "hang" {
             // The start of the hang is not observable, so keep sending requests.
             while !reloading.is_finished() && start_id(&admin) == Some(before.clone()) {
-                let began = std::time::Instant::now();
+                let mut deadline = testkit::Deadline::after(Duration::from_secs(2));
                 let put = fetch(&admin, "PUT", "/v1/upstreams/t%2Fs:80%2Ftcp", r#"{"members":["127.0.0.1:9"]}"#);
                 // The process may abort before it responds.
                 assert!(put.is_none_or(|(status, _)| status == 200));
                 let served = status(port, "a.example");
                 assert!(served.is_none_or(|status| status == 204));
-                assert!(began.elapsed() < Duration::from_secs(2), "{word}: others waited {:?}", began.elapsed());
+                assert!(!deadline.has_passed(), "{word}: others waited more than 2 s");
             }
         }
         assert_eq!(reloading.join().unwrap(), None, "{word}: the process exits without responding");
