@@ -609,6 +609,22 @@ fn a_deleted_lease_comes_back_above_what_was_seen() {
 }
 
 #[test]
+fn a_leader_that_recreates_the_lease_repeats_no_epoch_of_a_takeover_that_it_missed() {
+    for offset in (0..RETRY).step_by(100) {
+        let (mut simulation, _, followers) = three_in_agreement();
+        run(&mut simulation, offset);
+        suspect(&mut simulation, followers, Some(Evidence::Exited));
+        run(&mut simulation, 100);
+        let before = simulation.led.clone();
+        assert_eq!(before.len(), 2, "offset {offset}");
+        simulation.server.lease = None;
+        run(&mut simulation, 2 * RETRY);
+        assert_eq!(simulation.leaders().len(), 1, "offset {offset}");
+        assert!(before.iter().all(|(epoch, name)| simulation.led[epoch] == *name), "offset {offset}");
+    }
+}
+
+#[test]
 fn a_candidate_that_finds_no_lease_waits_as_long_as_a_leader_could_still_act() {
     let mut simulation = Simulation::new(&[(100, 0)]);
     run(&mut simulation, LEASE - 1_000);

@@ -27,6 +27,9 @@ const MIN_POLLS: u64 = 12;
 const EPOCH_JUMP: u64 = 2 * limits::EPOCH_JUMP;
 /// The highest epoch accepted while none is known: one election per millisecond for 30 years.
 const MAX_FIRST_EPOCH: u64 = 1 << 40;
+/// The epochs that a leader skips when it recreates a deleted Lease. Other replicas may have taken over on wrong
+/// [`Evidence`] since its last renewal, and the deletion has erased their epochs.
+const UNSEEN_EPOCHS: u64 = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Request {
@@ -67,7 +70,7 @@ pub struct Elector {
     request: Option<Request>,
     /// The last write conflicted, so a read must come next.
     conflicted: bool,
-    /// The Lease was deleted during this term, so no other replica can have led since.
+    /// The Lease was deleted during this term and is still missing, so this replica may recreate it at once.
     deleted_while_leading: bool,
     /// A write with an unknown outcome, and when it was sent.
     unknown: Option<(u64, Record)>,
@@ -262,6 +265,7 @@ impl Elector {
     fn observe(&mut self, now: Moment, requested_ms: u64, lease: Option<Observed>, effects: &mut Vec<Effect>) {
         if let Some(lease) = &lease {
             self.note_epoch(lease.record.epoch);
+            self.deleted_while_leading = false;
         }
         self.conflicted = false;
         let record = lease.as_ref().map(|lease| lease.record.clone());
@@ -286,7 +290,6 @@ impl Elector {
         }
         // The Lease was taken over, deleted or restored from a backup.
         if let Some(term) = self.term.take_if(|term| record.as_ref() != Some(&term.record)) {
-            // The leader at the time of deletion knows the highest epoch.
             self.deleted_while_leading = record.is_none() && self.leads() && now.ms < term.until_ms;
         }
     }
@@ -369,7 +372,9 @@ impl Elector {
         let before = self.term.as_ref().map(|term| &term.record).or(lease.map(|lease| &lease.record));
         let previous = before.cloned().unwrap_or_default();
         let raise = acquire || self.reported >= previous.epoch;
-        let epoch = if raise { crate::leader::epoch::next(self.highest, self.reported) } else { Some(previous.epoch) };
+        let unseen = if self.deleted_while_leading { UNSEEN_EPOCHS } else { 0 };
+        let highest = self.highest.saturating_add(unseen);
+        let epoch = if raise { crate::leader::epoch::next(highest, self.reported) } else { Some(previous.epoch) };
         let Some(epoch) = epoch else {
             // Only a manual edit can exhaust the epoch. There is no leader until it is fixed.
             self.next_ms = now.ms.saturating_add(self.settings.lease_ms);

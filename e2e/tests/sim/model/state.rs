@@ -15,7 +15,7 @@ pub const TIMES: (u64, u64, u64) = (3, 2, 1);
 /// The silence timeout in ticks, which like the default is shorter than the renew deadline.
 const SILENCE: u64 = 1;
 /// Epochs that a run can reach, with some to spare.
-const EPOCHS: usize = 8;
+const EPOCHS: usize = 32;
 
 /// The limits of the exhaustive search.
 #[derive(Clone, Copy, Debug)]
