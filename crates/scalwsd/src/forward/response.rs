@@ -22,7 +22,7 @@ impl ForwardContext<'_> {
             replacements.apply(response.headers_mut());
         }
         if let Some(share) = self.forward.share_changes(plan.destination.share) {
-            share.response_headers.apply(response.headers_mut());
+            share.response_headers.apply_exact(response.headers_mut());
         }
         if let (Some(session), Ok(pool)) = (plan.destination.session, plan.destination.pool)
             // A session that is bound to the cluster IP would lose its member for good.

@@ -129,7 +129,7 @@ impl Handler {
 
         // This applies to every response of a route, including local ones and 101.
         let mut response = decoration.apply(response);
-        routed.route.response_headers.apply(response.headers_mut());
+        routed.route.response_headers.apply_exact(response.headers_mut());
         admission.decorate(&mut response);
         match &options.compression {
             Some(settings) => compression::apply(settings, encoding, charge, response),

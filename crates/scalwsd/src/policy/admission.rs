@@ -214,7 +214,7 @@ impl<'a> Admission<'a> {
             for (header, value) in changes.response.iter().zip(&mut values) {
                 header.edit(value, response.status(), &mut edits);
             }
-            edits.apply(response.headers_mut());
+            edits.apply_exact(response.headers_mut());
         }
         for (name, value, always) in self.auth_output.for_client {
             if always || response.status() < StatusCode::BAD_REQUEST {

@@ -54,7 +54,7 @@ impl ListenerOptions {
     /// Applies the response header changes. `with_hsts` must be `false` without HTTPS (RFC 6797 section 7.2).
     pub fn decorate<B>(&self, mut response: Response<B>, with_hsts: bool) -> Response<B> {
         let headers = response.headers_mut();
-        self.response_headers.apply(headers);
+        self.response_headers.apply_exact(headers);
         if with_hsts && let Some(hsts) = self.hsts.as_ref() {
             headers.entry(STRICT_TRANSPORT_SECURITY).or_insert_with(|| hsts.clone());
         }

@@ -84,7 +84,7 @@ impl Restriction {
         };
         Err(format!(
             "{address} {problem}; use the name of a Service, or ask the fleet owner to add the host of the URL to \
-             spec.ingress.tenancy.subrequestTargets"
+             spec.settings.tenancy.subrequestTargets"
         ))
     }
 }

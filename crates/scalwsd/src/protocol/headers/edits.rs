@@ -1,11 +1,13 @@
 //! Changes the headers of a message. Every configured change goes through [`HeaderEdits`].
 
-use http::header::{CONTENT_LENGTH, COOKIE, HeaderMap, HeaderName, HeaderValue};
+use http::header::{COOKIE, HeaderMap, HeaderName, HeaderValue};
+
+use super::is_controlled;
 
 /// The header changes of one source, such as a filter, a policy or an authentication service.
 ///
-/// Many applications take `X_User` for `X-User` (RFC 3875 section 4.1.18). Changing a header therefore removes all such
-/// aliases that the message had before.
+/// Many applications take `X_User` for `X-User` (RFC 3875 section 4.1.18). Changing a request header therefore removes
+/// the aliases that the request had before.
 #[derive(Clone, Default)]
 pub struct HeaderEdits(Vec<(HeaderName, Edit)>);
 
@@ -81,13 +83,18 @@ impl HeaderEdits {
         self.0.iter().map(|(name, _)| name)
     }
 
-    /// Removes the aliases, and then applies the edits in order.
+    /// Changes the headers of a request: removes the aliases, and then applies the edits in order.
     pub fn apply(&self, headers: &mut HeaderMap) {
         if self.0.is_empty() {
             return;
         }
-        // Editing `content_length` must not change the framing.
-        remove_where(headers, |other| self.names().any(|name| is_alias(other, name)) && other != CONTENT_LENGTH);
+        // Editing `content_length` or `x_real_ip` must not remove the proxy's own header.
+        remove_where(headers, |other| self.names().any(|name| is_alias(other, name)) && !is_controlled(other));
+        self.apply_exact(headers);
+    }
+
+    /// Applies the edits in order and keeps aliases. This is for responses, whose readers do not conflate names.
+    pub fn apply_exact(&self, headers: &mut HeaderMap) {
         for (name, edit) in &self.0 {
             match edit {
                 Edit::Remove => drop(headers.remove(name)),
@@ -178,7 +185,19 @@ mod tests {
     }
 
     #[test]
-    fn an_alias_of_content_length_does_not_change_the_framing() {
-        assert_eq!(edited(json!({"remove": ["content_length"]}), "content-length=1"), "content-length=1");
+    fn editing_an_alias_keeps_a_header_that_the_proxy_controls() {
+        for name in ["content-length", "x-forwarded-proto", "x-real-ip", "x-request-id", "ssl-client-verify"] {
+            let header = format!("{name}=1");
+            assert_eq!(edited(json!({"remove": [name.replace('-', "_")]}), &header), header);
+        }
+        // A trusted proxy may have passed this on from its client.
+        assert_eq!(edited(json!({"remove": ["x_forwarded_user"]}), "x-forwarded-user=1"), "");
+    }
+
+    #[test]
+    fn a_response_keeps_the_aliases() {
+        let mut headers = HeaderMap::from_iter([(http::header::CONTENT_TYPE, HeaderValue::from_static("text/plain"))]);
+        compile(json!({"set": [["content_type", "1"]]})).unwrap().apply_exact(&mut headers);
+        assert_eq!(headers.len(), 2);
     }
 }

@@ -106,6 +106,14 @@ fn is_proxy_only(name: &str) -> bool {
         || ["x-real-ip", "x-scheme"].contains(&name)
 }
 
+/// Returns whether the proxy sets or validates this header of every request.
+fn is_controlled(name: &str) -> bool {
+    let forwarded = name.strip_prefix("x-forwarded-");
+    is_proxy_only(name)
+        || matches!(forwarded, Some("for" | "host" | "port" | "proto" | "scheme"))
+        || matches!(name, "content-length" | "x-request-id")
+}
+
 fn is_plain(name: &str) -> bool {
     name.bytes().all(|byte| cgi_byte(byte) == byte)
 }
@@ -113,8 +121,7 @@ fn is_plain(name: &str) -> bool {
 /// Returns whether `_` is the only unusual character and the name is no alias of a header that the proxy controls.
 fn has_harmless_underscores(name: &str) -> bool {
     let read = name.replace('_', "-");
-    let is_reserved = is_hop_by_hop(&read) || matches!(&*read, "content-length" | "x-request-id");
-    is_plain(&read) && !(is_proxy_only(&read) || is_forwarding(&read) || is_reserved)
+    is_plain(&read) && !(is_controlled(&read) || is_forwarding(&read) || is_hop_by_hop(&read))
 }
 
 /// Removes spoofable request trailers, because some upstreams merge them into the headers (RFC 9110 section 6.5.1).
