@@ -89,6 +89,9 @@ pub(super) struct Interceptor {
     pebble: SocketAddr,
     pebble_certificate: String,
     state: Arc<Mutex<State>>,
+    /// Pebble gets one request at a time. Version 2.10.3 can deadlock if it creates an order while it returns an
+    /// authorization, because the two handlers take their locks in opposite order.
+    pebble_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Interceptor {
@@ -107,6 +110,7 @@ impl Interceptor {
             pebble: pebble.address(),
             pebble_certificate: fs::read_to_string(pebble.ca_file())?,
             state: Arc::default(),
+            pebble_lock: Arc::default(),
         };
         runtime.spawn(interceptor.clone().serve(listener, Arc::new(tls).into()));
         Ok(interceptor)
@@ -180,7 +184,9 @@ impl Interceptor {
 
         head.headers.remove(TRANSFER_ENCODING);
         let mut pebble = Connection::open_tls_at(self.pebble, "127.0.0.1", &self.pebble_certificate).await?;
+        let locked = self.pebble_lock.lock().await;
         let reply = pebble.request(Request::from_parts(head, Full::new(body))).await?;
+        drop(locked);
         let mut body = String::from_utf8(reply.body.to_vec())?;
         // A rejected nonce passes, so that the fault hits the request that takes effect.
         if reply.status.is_success() {

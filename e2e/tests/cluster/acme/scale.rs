@@ -10,7 +10,9 @@ const HOSTS: usize = 200;
 
 #[test]
 fn two_hundred_hosts_at_once_have_no_failed_validation() -> Result<()> {
-    let Some(mut fixture) = Fixture::start("ACME for 200 hosts", &Options::default())? else { return Ok(()) };
+    // The interceptor keeps concurrent orders from deadlocking Pebble.
+    let options = Options { intercept: true, ..Options::default() };
+    let Some(mut fixture) = Fixture::start("ACME for 200 hosts", &options)? else { return Ok(()) };
     let hosts: Vec<_> = (0..HOSTS).map(|number| format!("app-{number}.example.com")).collect();
     // The Ingresses exist first, so that all orders start together, while the agents are still connecting.
     fixture.apply(&hosts.iter().map(|host| ingress(TEAM, host)).collect::<Vec<_>>())?;
