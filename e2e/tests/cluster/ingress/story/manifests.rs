@@ -48,7 +48,8 @@ impl Manifests {
     /// The manifests, maybe without one annotation.
     pub(super) fn objects(&self, fixture: &IngressFixture, without: Option<&str>) -> Result<Vec<Value>> {
         let message: Value = serde_json::from_str(&filled(&self.0.to_string(), fixture)?)?;
-        let (mut all, mut state) = (vec![objects::fleet(json!({"settings": message["fleet"]}))], json!({}));
+        let mut all = vec![objects::fleet(json!({"settings": message["fleet"]}))];
+        let mut state = json!({});
         for (age, (name, short)) in named(&message["ingresses"]).into_iter().enumerate() {
             let mut ingress = Ingress::deserialize(short).with_context(|| format!("Ingress {name}"))?;
             ingress.annotations.retain(|name, _| Some(name.as_str()) != without);
