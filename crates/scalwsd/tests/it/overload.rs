@@ -90,11 +90,13 @@ async fn three_hosts(memory: u64, descriptors: u64) -> (Fixture, Backend) {
     (fixture, backend)
 }
 
-/// Sends a request from `127.0.0.{client}`, and waits until the backend has it.
+/// Sends a request from `127.0.0.{client}`, and waits until the backend has it or the proxy has responded.
+///
+/// If the proxy measures the socket before reading it, this client is the heaviest and may be evicted at once.
 async fn start(fixture: &Fixture, backend: &Backend, client: u8, host: &str, path: &str) -> TcpStream {
     let (mut stream, before) = (connect_from(client, fixture.http).await, backend.requests());
     stream.write_all(request(host, path).as_bytes()).await.unwrap();
-    until(|| backend.requests() > before).await;
+    until(|| backend.requests() > before || rustix::io::ioctl_fionread(&stream) != Ok(0)).await;
     stream
 }
 
