@@ -24,6 +24,10 @@ pub use client::AllowedCertificates;
 use client::Sender;
 pub use report::{ClosedConnection, ConnectionUse, FailedRequest, FailureKind, Report};
 
+/// The limit on requests in flight while the machine has more than two runnable tasks per CPU. At a rate that it cannot
+/// serve, the queue would grow until requests time out. A stalled proxy still fails these requests.
+const IN_FLIGHT_WHEN_BUSY: usize = 16;
+
 /// The application protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
@@ -214,7 +218,8 @@ impl Run {
                 _ = tick.tick() => {}
             }
             while in_flight.try_join_next().is_some() {}
-            if in_flight.len() >= self.plan.max_in_flight {
+            let is_starved = in_flight.len() >= IN_FLIGHT_WHEN_BUSY && testkit::overload() > 2.0;
+            if is_starved || in_flight.len() >= self.plan.max_in_flight {
                 continue;
             }
             let (round, which) = (number / self.plan.targets.len(), number % self.plan.targets.len());

@@ -8,4 +8,4 @@ mod wait;
 pub use rng::Rng;
 pub use tier::{nightly, not_run, scaled};
 pub use tls::{TrustAll, trust_all_client};
-pub use wait::{Deadline, until, until_async, within};
+pub use wait::{Deadline, overload, until, until_async, within};

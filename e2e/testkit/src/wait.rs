@@ -32,7 +32,7 @@ impl Deadline {
 }
 
 /// Returns the number of runnable tasks per CPU, at least 1 (proc_loadavg(5)).
-fn overload() -> f64 {
+pub fn overload() -> f64 {
     static CPUS: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let runnable = load.split([' ', '/']).nth(3).and_then(|count| count.parse().ok()).unwrap_or(0.0);
