@@ -35,7 +35,7 @@ pub(crate) struct Options {
 impl Options {
     /// Selects only the cases that must pass.
     pub(crate) fn expected() -> Options {
-        Options { expected: true, jobs: 2, ..Options::default() }
+        Options { expected: true, jobs: 4, ..Options::default() }
     }
 }
 

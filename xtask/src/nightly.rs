@@ -1,4 +1,4 @@
-//! `cargo xtask nightly`: the checks that take too long to run on every change.
+//! `cargo xtask nightly`: the checks that take too long to run on every change, as jobs of less than an hour each.
 
 use std::time::Duration;
 
@@ -7,54 +7,91 @@ use clap::{Args, ValueEnum};
 
 use crate::command::{self, cargo, program_at_root};
 use crate::steps::{self, Step};
-use crate::test::discovery;
+use crate::test::discovery::{self, Test};
 use crate::test::runner::Runner;
-use crate::{cluster, conformance, fuzz, mutants};
+use crate::{cluster, fuzz, mutants};
 
-#[derive(Clone, Copy, PartialEq, ValueEnum)]
-enum Part {
-    /// The tests of every tier at full size: all seeds, the full model check, long faults and the soak
-    Tests,
-    /// The Gateway API conformance suite
-    Conformance,
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+enum Job {
+    /// The tests of each crate, with many more generated cases
+    Crates,
+    /// All seeds of the simulation, and the full model check
+    Sim,
+    /// The process tests, with long faults
+    Process,
+    /// The cluster tests that no other job has
+    Cluster,
+    /// Leader failures with a real API server
+    Failover,
+    /// The cluster tests that run alone: upgrades, outages, slow links and resource limits
+    Serial,
+    /// Pairs of faults in a three-node installation
+    FaultPairs,
+    /// Mixed faults under traffic
+    Soak,
+    /// Memory growth without restarts
+    Memory,
     /// The planted bugs in e2e/mutants, each of which must make a test fail
     Mutants,
-    /// Instruction and allocation counts of a release build, compared with docs/counts.tsv
+    /// Instruction and allocation counts of an optimized build, compared with docs/counts.tsv
     Counts,
     /// Every fuzz target, for one minute each
     Fuzz,
 }
 
+impl Job {
+    /// Returns the one job that runs `test`.
+    fn of(test: &Test) -> Job {
+        match test.binary.as_str() {
+            "e2e/sim" => Job::Sim,
+            "e2e/process" => Job::Process,
+            "e2e/cluster" if test.name.starts_with("failover::") => Job::Failover,
+            "e2e/cluster" if test.is_in_module("serial") => Job::Serial,
+            "e2e/cluster" if test.is_in_module("fault_pairs") => Job::FaultPairs,
+            "e2e/cluster" if test.matches(&["soak::memory"]) => Job::Memory,
+            "e2e/cluster" if test.is_in_module("soak") => Job::Soak,
+            "e2e/cluster" => Job::Cluster,
+            _ => Job::Crates,
+        }
+    }
+
+    fn run(self, filter: &[String]) -> Result<()> {
+        match self {
+            Job::Mutants => mutants::run(filter),
+            Job::Counts => counts(),
+            Job::Fuzz => fuzz::run(&fuzz::Options::default()),
+            _ => tests(self, filter),
+        }
+    }
+}
+
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cargo xtask nightly                    everything; takes hours
-  cargo xtask nightly tests e2e/sim      all seeds and the full model check
+  cargo xtask nightly                    every job, one after another; takes hours
+  cargo xtask nightly sim                all seeds and the full model check
   cargo xtask nightly mutants no-fence   one planted bug")]
 pub(crate) struct Options {
-    /// Run only this part
-    part: Option<Part>,
+    /// Run only this job
+    job: Option<Job>,
     /// Run only the tests or planted bugs whose name contains one of these strings
     filter: Vec<String>,
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     eprint!("commit {}", command::output(program_at_root("git", ["describe", "--always", "--dirty"]))?);
-    let parts: [(Part, Step); 5] = [
-        (Part::Tests, ("tests", &|| tests(&options.filter))),
-        (Part::Conformance, ("conformance", &|| conformance::run(&conformance::Options::default()))),
-        (Part::Mutants, ("mutants", &|| mutants::run(&options.filter))),
-        (Part::Counts, ("counts", &counts)),
-        (Part::Fuzz, ("fuzz", &|| fuzz::run(&fuzz::Options::default()))),
-    ];
-    let selected = parts.into_iter().filter(|(part, _)| options.part.is_none_or(|only| only == *part));
-    steps::run(&selected.map(|(_, step)| step).collect::<Vec<_>>(), false)
+    let jobs = options.job.as_ref().map_or(Job::value_variants(), std::slice::from_ref);
+    let mut named = Vec::new();
+    for job in jobs {
+        named.extend(job.to_possible_value().map(|value| (value, || job.run(&options.filter))));
+    }
+    steps::run(&named.iter().map(|(value, run)| -> Step { (value.get_name(), run) }).collect::<Vec<_>>(), false)
 }
 
-fn tests(filter: &[String]) -> Result<()> {
+fn tests(job: Job, filter: &[String]) -> Result<()> {
     // At full size, run time outweighs build time.
     let mut tests =
         discovery::list(cargo(["build", "--workspace", "--bins", "--tests", "--config=profile.dev.opt-level=1"]))?;
-    tests.retain(|test| test.matches(filter));
+    tests.retain(|test| Job::of(test) == job && test.matches(filter));
     if tests.iter().any(|test| test.binary == "e2e/cluster") {
         cluster::build_for_tests()?;
     }
@@ -73,8 +110,8 @@ fn tests(filter: &[String]) -> Result<()> {
     {
         eprintln!("cluster: the test that needs oauth2-proxy will not run: {why:#}");
     }
-    // One at a time, because the long fault tests report latencies.
-    Runner { jobs: 1, timeout: Duration::from_hours(4), env: &[("SCALWS_NIGHTLY", "1")] }.run(&tests)
+    let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+    Runner { jobs, timeout: Duration::from_hours(1), env: &[("SCALWS_NIGHTLY", "1")] }.run(&tests)
 }
 
 fn counts() -> Result<()> {

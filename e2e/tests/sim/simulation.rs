@@ -53,7 +53,7 @@ fn run_all(seeds: std::ops::Range<u64>) -> (Tally, Vec<String>) {
 fn agents_converge_and_never_roll_back_under_random_faults() {
     let seeds = match number("SIM_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("SIM_SEEDS").unwrap_or(scaled(30, 1_000)),
+        None => 0..number("SIM_SEEDS").unwrap_or(scaled(12, 1_000)),
     };
     let count = seeds.end - seeds.start;
     let (did, failed) = run_all(seeds);

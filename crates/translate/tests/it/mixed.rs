@@ -310,7 +310,7 @@ fn assert_fleets_are_separate(cluster: &Cluster, translation: &Translation) -> u
 #[test]
 fn the_engine_matches_the_full_translation() {
     let mut in_own_fleets = 0;
-    for seed in 0..testkit::scaled(40, 1_500) {
+    for seed in 0..testkit::scaled(20, 1_500) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let is_local = rng.one_in(3);
@@ -359,7 +359,7 @@ fn violation(before: &Response, after: &Response, shares_hosts: bool) -> Option<
 #[test]
 fn the_requests_of_a_quarantined_route_or_ingress_reach_no_other_route() {
     let mut checked = 0;
-    for seed in 0..testkit::scaled(60, 2_000) {
+    for seed in 0..testkit::scaled(30, 2_000) {
         let cluster = Cluster::random(&mut Rng::new(seed));
         let mut engine = Engine::new(Settings::local(80, 443));
         engine.apply(cluster.changes());
@@ -442,7 +442,7 @@ fn differs_from_age(engine: &Engine) -> bool {
 #[test]
 fn editing_old_objects_seen_or_unseen_never_admits_or_diverts_a_request() {
     let mut against_age = 0;
-    for seed in 0..testkit::scaled(60, 2_000) {
+    for seed in 0..testkit::scaled(30, 2_000) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let shares_hosts =

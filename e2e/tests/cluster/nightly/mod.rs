@@ -2,4 +2,5 @@
 
 mod fault_pairs;
 mod oauth2_proxy;
+mod release_artifacts;
 mod soak;

@@ -37,15 +37,15 @@ const ROLLING: &str = "rolling endpoints";
 const CUT: &str = "a network partition";
 const DESCRIPTORS: &str = "no descriptors";
 const MEMORY: &str = "bytes of memory";
-/// The tolerated growth of a program without restarts, in bytes per hour. With 7,200 rounds in an hour, it catches a
-/// leak of 140 bytes per round or 7 per request. A shorter run may grow by the same number of bytes.
+/// The tolerated growth of a program without restarts, in bytes per half hour. With 7,200 rounds in that time, it
+/// catches a leak of 140 bytes per round or 7 per request. A shorter run may grow by the same number of bytes.
 const FLAT: f64 = 1e6;
 
 /// Measurements that must not grow, as (seconds, value) samples.
 type Series = BTreeMap<(String, &'static str), Vec<(f64, f64)>>;
 
 fn seconds() -> u64 {
-    std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(scaled(8, 3_600))
+    std::env::var(SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(scaled(8, 1_800))
 }
 
 /// What a process, or a volume, uses now.
@@ -273,7 +273,7 @@ async fn run_round(fixture: &ShopFixture, web: &str, round: u32) -> Result<()> {
 
 #[tokio::test]
 async fn memory_is_flat_without_restarts() -> Result<()> {
-    const ROUNDS_PER_SECOND: u32 = 2;
+    const ROUNDS_PER_SECOND: u32 = 4;
     const PERIODS: u32 = 6;
     let seconds = u32::try_from(seconds())?;
     let shop = Shop::copy()?;
@@ -291,10 +291,10 @@ async fn memory_is_flat_without_restarts() -> Result<()> {
         plain,
     ];
     // Memory follows the peak number of connections, which would otherwise rise with every stall of the machine.
-    let traffic = Traffic::start(Plan { per_second: 40, kept: 4, max_in_flight: 4, ..Plan::of(targets) })?;
+    let traffic = Traffic::start(Plan { per_second: 80, kept: 4, max_in_flight: 4, ..Plan::of(targets) })?;
     let fixture = ShopFixture { shop, up, traffic };
 
-    // Fill the controller's histories, which hold 4,096 changes. At the steady rate they would grow for 34 minutes.
+    // Fill the controller's histories, which hold 4,096 changes. At the steady rate they would grow for 17 minutes.
     let (began, warm_up) = (Instant::now(), if u64::from(seconds) >= SETTLED { 4_200 } else { 1 });
     for round in 1..=warm_up {
         run_round(&fixture, &web, round).await?;
@@ -341,7 +341,7 @@ async fn memory_is_flat_without_restarts() -> Result<()> {
             eprintln!("| {who} | {} | {:+.2} |", means.collect::<Vec<_>>().join(" | "), slope / 1e6);
         }
         // `up` is a development tool, and runs the echo servers.
-        let limit = if *what == MEMORY && who != "up" { FLAT * hours.max(1.0) } else { slack(what, *level) };
+        let limit = if *what == MEMORY && who != "up" { FLAT * (2.0 * hours).max(1.0) } else { slack(what, *level) };
         if u64::from(seconds) >= SETTLED && slope * hours > limit {
             grown.push(format!("{who}: {slope:+.0} {what} per hour"));
         }

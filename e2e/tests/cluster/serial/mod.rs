@@ -3,6 +3,5 @@
 mod clock_skew;
 mod install;
 mod outage;
-mod release_artifacts;
 mod resource_limits;
 mod slow_link;

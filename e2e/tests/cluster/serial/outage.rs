@@ -5,10 +5,13 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use e2e::outage::Installation;
 use e2e::outage::scenarios::{self, LIVE, Outcome, Scenario};
+use testkit::nightly;
 
 /// The earliest that a Lease of 15 s, renewed every 2 s, can expire after a fault. This tells a takeover from an
 /// expiration; `cargo xtask bench outage` measures its speed.
 const LEASE_EXPIRES: Duration = Duration::from_secs(13);
+/// The scenarios that run on every change. The others vary these, and run in the nightly tier.
+const ON_EVERY_CHANGE: [&str; 4] = ["leader-frozen", "no-controller-rollout", "hostile-neighbor", "proxy-frozen"];
 
 fn check(installation: &Installation, scenario: &Scenario) -> Result<()> {
     let (name, Outcome { times, report }) = (scenario.name, scenario.run(installation)?);
@@ -23,7 +26,9 @@ fn check(installation: &Installation, scenario: &Scenario) -> Result<()> {
 fn an_application_survives_the_loss_of_controllers_proxies_and_endpoints() -> Result<()> {
     let Some(installation) = Installation::start("faults with the chart's defaults")? else { return Ok(()) };
     let mut errors = Vec::from_iter(scenarios::check_zones(&installation).err());
-    for scenario in &scenarios::ALL {
+    let selected = scenarios::ALL.iter().filter(|scenario| nightly() || ON_EVERY_CHANGE.contains(&scenario.name));
+    ensure!(selected.clone().count() >= ON_EVERY_CHANGE.len(), "ON_EVERY_CHANGE names an unknown scenario");
+    for scenario in selected {
         if let Err(error) = check(&installation, scenario) {
             eprintln!("{error:#}\n{}", installation.release.logs());
             errors.push(error);

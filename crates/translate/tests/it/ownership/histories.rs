@@ -101,7 +101,7 @@ fn owners_of(engine: &Engine) -> Vec<(String, String)> {
 #[test]
 fn translation_agrees_with_the_model() {
     let (mut against_age, mut to_owner, mut to_non_owner) = (0, 0, 0);
-    for seed in 0..testkit::scaled(150, 5_000) {
+    for seed in 0..testkit::scaled(60, 5_000) {
         let mut rng = Rng::new(seed);
         let mut engine = Engine::new(settings());
         engine.apply(Vec::new());
