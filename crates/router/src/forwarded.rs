@@ -166,4 +166,14 @@ mod tests {
             assert_eq!(resolve(&proxies(), "10.0.0.1", lines), format!("10.0.0.1 {wanted}"), "{lines:?}");
         }
     }
+
+    #[test]
+    fn a_client_of_a_proxy_that_connects_with_tls_may_have_used_plain_http() {
+        let peer = Hop { address: "10.0.0.1".parse().unwrap(), https: true, port: 8443 };
+        for (scheme, expected) in [("HTTP", (false, 80)), ("https", (true, 8443)), ("ftp", (true, 8443))] {
+            let headers = HeaderMap::from_iter([("x-forwarded-proto".parse().unwrap(), scheme.parse().unwrap())]);
+            let client = TrustedProxies::new(Some(&proxies())).client(peer, &headers);
+            assert_eq!((client.https, client.port), expected, "{scheme}");
+        }
+    }
 }

@@ -46,3 +46,22 @@ impl Access {
             && other.rules.iter().all(|rules| self.rules.contains(rules))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rules(yaml: &str) -> Option<Arc<AccessRules>> {
+        let name = PolicyName { namespace: "t".into(), name: "p".into(), variant: String::new() };
+        AccessRules::of(&name, &serde_saphyr::from_str(yaml).unwrap())
+    }
+
+    #[test]
+    fn settings_that_deny_nothing_are_not_access_rules() {
+        let request_headers = format!("requestHeaders: {}", "a".repeat(64));
+        for setting in ["satisfy: any", &request_headers, "responseHeaders: [{name: x-a, value: [{text: a}]}]"] {
+            assert_eq!(rules(setting), None, "{setting}");
+            assert!(rules(&format!("{setting}\ndeny: [192.0.2.0/24]")).is_some(), "{setting}");
+        }
+    }
+}

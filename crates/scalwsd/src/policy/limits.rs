@@ -212,4 +212,17 @@ mod tests {
         assert_eq!(passing(&limits, 0), 0, "the heavy client was forgotten");
         assert!(shard().due.contains_key(&light), "another policy lost its client");
     }
+
+    #[test]
+    fn the_end_of_a_request_frees_only_its_own_slot() {
+        let limits = Limits { concurrent: Some(3), ..limits(&[]) };
+        let take = || limits.take(address(0), 0).ok().flatten();
+        let mut slots: Vec<_> = std::iter::from_fn(take).take(10).collect();
+        assert_eq!(slots.len(), 3);
+        slots.pop();
+        slots.extend(std::iter::from_fn(take).take(10));
+        assert_eq!(slots.len(), 3);
+        drop(slots);
+        assert!(limits.counters.shards.iter().all(|shard| shard.lock().in_flight.is_empty()));
+    }
 }

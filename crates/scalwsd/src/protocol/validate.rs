@@ -182,8 +182,8 @@ mod tests {
     #[test]
     fn ambiguous_hosts_are_rejected() {
         for host in [
-            "", ".", "a b", "a/b", "user@a", "a:b", "a:80:80", "a:123456", "a%2eb", "a,b", "[::1", "[x]", "[::1]x",
-            "a?b", "a#b", "a\\b", "*.a",
+            "", ".", "a b", "a/b", "user@a", "a:b", "a:80:80", "a:123456", "a:+80", "a:000080", "a%2eb", "a,b", "[::1",
+            "[x]", "[::1]x", "a?b", "a#b", "a\\b", "*.a",
         ] {
             assert_eq!(h1("/", &[("host", host)]), Err(400), "{host}");
         }

@@ -54,9 +54,11 @@ async fn the_mirror_gets_a_copy_and_the_original_never_depends_on_it() {
 async fn mirror_loops_are_detected_and_cannot_be_spoofed() {
     let (fixture, mirror) = fixture_with(mirrored(false, false)).await;
     let mut client = connect(fixture.http).await;
-    send(&mut client, "GET / HTTP/1.1\r\nHost: a.example\r\nCDN-Loop: scalws-0\r\n\r\n").await;
+    let of_another_proxy = "scalws-0000000000000001; for=\"192.0.2.1\"";
+    send(&mut client, &format!("GET / HTTP/1.1\r\nHost: a.example\r\nCDN-Loop: {of_another_proxy}\r\n\r\n")).await;
     let (head, _open) = next_copy(&mirror).await;
-    assert!(head.contains("cdn-loop: scalws-0, scalws-"), "two proxies would copy to each other for ever: {head}");
+    let both_marks = format!("cdn-loop: {of_another_proxy}, scalws-");
+    assert!(head.contains(&both_marks), "two proxies would copy to each other for ever: {head}");
     assert_eq!(send(&mut client, &head.replace("m.example", "a.example")).await.status, 200);
     get(fixture.http, "a.example", "/last").await;
     assert_eq!(next_copy(&mirror).await.0.lines().next(), Some("GET /copy/last HTTP/1.1"));

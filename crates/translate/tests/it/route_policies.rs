@@ -1,5 +1,7 @@
 //! RoutePolicies are validated and bounded, keep credentials out of messages, and cost nothing where they are unused.
 
+use config::limits::POLICIES_MAX;
+use gateway_types::GROUP;
 use serde_json::{Value, json};
 use translate::annotations::{POLICY, REPLACES_SNIPPETS, snippet_digest};
 use translate::{Change, Draft, Engine, NamespacedName, ObjectId, ObjectKind, Served, Settings};
@@ -44,6 +46,8 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (Value::Null, "spec: missing field"),
         (json!({"satisfy": "any"}), "spec.satisfy: expected `All` or `Any`"),
         (json!({"targetRefs": [{"group": "", "kind": "Ingress", "name": "i"}]}), "spec.targetRefs[0]: expected the"),
+        (json!({"targetRefs": [{"group": "x.io", "kind": "Gateway", "name": "g"}]}), "spec.targetRefs[0]: expected"),
+        (json!({"targetRefs": [{"group": GROUP, "kind": "Service", "name": "s"}]}), "spec.targetRefs[0]: expected"),
         (json!({"allowSourceRanges": []}), "spec.allowSourceRanges: the list is empty"),
         (json!({"denySourceRanges": ["10.0.0.0/33"]}), r#"spec.denySourceRanges[0]: "10.0.0.0/33" is not a CIDR"#),
         (json!({"externalAuth": {"url": "http://169.254.169.254/"}}), "spec.externalAuth.url: the server"),
@@ -126,7 +130,7 @@ fn a_password_is_removed_on_paths_without_authentication() {
 fn the_newest_policies_above_a_size_limit_are_too_large_and_keep_their_targets() {
     let sized = |kilobytes: usize| json!({"rules": vec![json!({"respond": {"statusCode": 200, "body": "a".repeat(4_000)}}); kilobytes / 4]});
     let mut oversized = sized(140);
-    oversized["targetRefs"] = json!([{"group": gateway_types::GROUP, "kind": "HTTPRoute", "name": "r"}]);
+    oversized["targetRefs"] = json!([{"group": GROUP, "kind": "HTTPRoute", "name": "r"}]);
     let listeners = json!([{"name": "http", "port": 80, "protocol": "HTTP"}]);
     let gateway = manifest("Gateway", "a", "g", 0, json!({"gatewayClassName": "scalws", "listeners": listeners}));
     let route = manifest("HTTPRoute", "a", "r", 0, json!({"parentRefs": [{"name": "g"}]}));
@@ -170,4 +174,38 @@ fn a_snippet_is_accepted_only_while_its_digest_is_listed() {
         assert_eq!(draft.served == Served::Refused, expected.is_some(), "{draft:?}");
         assert!(expected.is_none_or(|expected| draft.findings[0].message.contains(expected)), "{draft:?}");
     }
+}
+
+fn gateway_and_route() -> [Change; 2] {
+    let listeners = json!([{"name": "l", "port": 80, "protocol": "HTTP"}]);
+    let gateway = manifest("Gateway", "a", "g", 0, json!({"gatewayClassName": "scalws", "listeners": listeners}));
+    let rules = json!([{"filters": [{"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}}]}]);
+    let route = manifest("HTTPRoute", "a", "r", 0, json!({"parentRefs": [{"name": "g"}], "rules": rules}));
+    [gateway, route].map(|value| Change::Put(object(value)))
+}
+
+fn denying(kind: &str, name: &str) -> Value {
+    json!({"denySourceRanges": ["10.0.0.0/8"], "targetRefs": [{"group": GROUP, "kind": kind, "name": name}]})
+}
+
+fn route_findings(engine: &Engine) -> String {
+    draft(engine, ObjectKind::HttpRoute, "r").findings.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn too_many_policies_close_a_route_instead_of_being_dropped() {
+    for (kind, name) in [("Gateway", "g"), ("HTTPRoute", "r")] {
+        let policies = (0..POLICIES_MAX).map(|number| policy(&format!("p{number}"), 0, denying(kind, name)));
+        let mut engine = engine(policies.chain(gateway_and_route()));
+        assert_eq!(route_findings(&engine), "", "{kind}");
+        engine.apply(vec![policy("last", 1, denying(kind, name))]);
+        assert!(route_findings(&engine).contains("policies apply; remove some"), "{kind}");
+    }
+}
+
+#[test]
+fn a_quarantined_policy_closes_its_targets() {
+    let policy = object(manifest("RoutePolicy", "a", "p", 0, denying("Gateway", "g")));
+    let engine = engine(gateway_and_route().into_iter().chain([Change::Put(policy.stand_in().unwrap().into())]));
+    assert!(route_findings(&engine).contains("RoutePolicy a/p"), "{}", route_findings(&engine));
 }

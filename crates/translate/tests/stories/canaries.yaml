@@ -54,6 +54,14 @@ stories:
     - {name: demo/main, annotations: {allowlist-source-range: 10.0.0.0/8, auth-url: "http://auth.x.io/", satisfy: any}, rules: [h.x.io /a Prefix main:80]}
     - {name: demo/b, annotations: {canary: true, allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /a Prefix next:80]}
     expect: {actions: {h.x.io prefix /a: *whole}, findings: [Ingress/demo/b Warning Rejected ... access control]}
+  the same controls are not the same where the main needs only one of them:
+    ingresses:
+    - {name: demo/main, annotations: {allowlist-source-range: 10.0.0.0/8, auth-url: "http://auth.x.io/", satisfy: any}, rules: [h.x.io /a Prefix main:80]}
+    - {name: demo/b, annotations: {canary: true, allowlist-source-range: 10.0.0.0/8, auth-url: "http://auth.x.io/"}, rules: [h.x.io /a Prefix next:80]}
+    - {name: demo/c, annotations: {canary: true, auth-url: "http://auth.x.io/", satisfy: any}, rules: [h.x.io /a Prefix next:80]}
+    expect:
+      actions: {h.x.io prefix /a: *whole}
+      findings: [Ingress/demo/b Warning Rejected ... access control, Ingress/demo/c Warning Rejected ... access control]
   a refused main is not served by its canary:
     ingresses: [*canary, {name: demo/main, annotations: {auth-type: basic, auth-secret: none}, rules: [h.x.io /a Prefix main:80]}]
     expect:

@@ -123,6 +123,22 @@ stories:
         - HTTPRoute/unknown/r on g Accepted=false NotAllowedByListeners
       findings: [HTTPRoute/blue/r Warning NoBackend, HTTPRoute/red/r Warning NoBackend, HTTPRoute/unknown/r Warning NoBackend, HTTPRoute/red/r Warning Rejected, HTTPRoute/unknown/r Warning Rejected]
 
+  a selector admits by the presence of a label:
+    objects:
+      - {apiVersion: v1, kind: Namespace, metadata: {name: blue, labels: {team: ""}}}
+      - {apiVersion: v1, kind: Namespace, metadata: {name: red}}
+    gatewayApi:
+      Gateway/infra/g:
+        gatewayClassName: scalws
+        listeners:
+          - {name: with, port: 80, protocol: HTTP, hostname: a.x.io, allowedRoutes: {namespaces: {from: Selector, selector: {matchExpressions: [{key: team, operator: Exists}]}}}}
+          - {name: without, port: 80, protocol: HTTP, hostname: b.x.io, allowedRoutes: {namespaces: {from: Selector, selector: {matchExpressions: [{key: team, operator: DoesNotExist}]}}}}
+      HTTPRoute/blue/r: {parentRefs: [{name: g, namespace: infra}], rules: [{matches: [{path: {value: /blue}}], filters: &redirect [{type: RequestRedirect, requestRedirect: {scheme: https}}]}]}
+      HTTPRoute/red/r: {parentRefs: [{name: g, namespace: infra}], rules: [{matches: [{path: {value: /red}}], filters: *redirect}]}
+    expect:
+      conditions: []
+      hosts: {"a.x.io:80": {owner: infra, routes: [prefix /blue -> redirect]}, "b.x.io:80": {owner: infra, routes: [prefix /red -> redirect]}}
+
   a Gateway that asks for another address than the fleet's is not served on the fleet's:
     inCluster: true
     objects:

@@ -237,3 +237,51 @@ stories:
             filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: web, port: 80}}}, {type: CORS, cors: {}}]
     expect:
       actions: {"*:80 prefix /": {policies: ["a/r/HTTPRoute:0.1", scalws/default/fleet-auth, "a/r/HTTPRoute:0.0..."]}}
+
+  with crossNamespacePaths a listener of another namespace gets a free port of a host, but none below a wildcard of its owner:
+    fleet: {tenancy: {crossNamespacePaths: true}}
+    gatewayApi:
+      Gateway/a/g:
+        created: 1
+        gatewayClassName: scalws
+        listeners:
+          - {name: own, port: 80, protocol: HTTP, hostname: h.x.io}
+          - {name: wildcard, port: 8080, protocol: HTTP, hostname: "*.x.io"}
+          - {name: any, port: 8081, protocol: HTTP}
+      Gateway/b/g:
+        created: 2
+        gatewayClassName: scalws
+        listeners:
+          - {name: wildcard, port: 8080, protocol: HTTP, hostname: h.x.io}
+          - {name: any, port: 8081, protocol: HTTP, hostname: h.x.io}
+          - {name: free, port: 8082, protocol: HTTP, hostname: h.x.io}
+    expect:
+      resources: {host/tcp/8080/h.x.io: null, host/tcp/8081/h.x.io: {}, host/tcp/8082/h.x.io: {}}
+      findings: [Gateway/b/g Warning HostConflict]
+
+  a listener for a name isolates it from an older route on a wildcard listener of its namespace:
+    gatewayApi:
+      Gateway/a/wide: {created: 1, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: "*.x.io"}]}
+      HTTPRoute/a/old: {created: 1, parentRefs: [{name: wide}], hostnames: [h.x.io], rules: *web}
+      Gateway/a/exact: {created: 2, gatewayClassName: scalws, listeners: [{name: l, port: 80, protocol: HTTP, hostname: h.x.io}]}
+    expect:
+      resources: {host/tcp/80/h.x.io: {owner: a}}
+      served: {Gateway/a/wide: Full, Gateway/a/exact: Full, HTTPRoute/a/old: Refused}
+      findings:
+        - HTTPRoute/a/old Warning HostConflict ... more specific listeners take all its hostnames
+        - HTTPRoute/a/old Note HostConflict ... gets no traffic for host h.x.io
+
+  routes without any hostname are served for one namespace only:
+    gatewayApi:
+      Gateway/infra/g: *open
+      HTTPRoute/a/r: &older {created: 2, parentRefs: *g, rules: *web}
+      HTTPRoute/b/r: &newer {created: 3, parentRefs: *g, rules: *web}
+    expect:
+      conditions: [HTTPRoute/b/r on g Accepted=false HostnameConflict]
+      findings: [HTTPRoute/b/r Warning Rejected ... it belongs to namespace a]
+
+  crossNamespacePaths lets routes without any hostname share the listener:
+    fleet: {tenancy: {crossNamespacePaths: true}}
+    gatewayApi: {Gateway/infra/g: *open, HTTPRoute/a/r: *older, HTTPRoute/b/r: *newer}
+    expect:
+      attached: {Gateway/infra/g#l: 2}

@@ -111,3 +111,22 @@ stories:
       hosts:
         h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/g/docs -> 503", "regex (?i)/g/.*/private -> hr/g:80", "regex (?i)/ -> demo/a:80"]}
       findings: ["Ingress/hr/open Warning PathConflict: ... regex of Ingress hr/g", Ingress/hr/open Note RegexMode]
+  A path of an authentication service goes to the owner, unless the non-owner was on the host before the service was used:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80]}
+    - {name: hr/early, created: 2, rules: [h.x.io /hr Prefix g:80]}
+    - {name: demo/one, created: 3, annotations: {auth-url: "https://h.x.io/one"}, rules: [one.x.io / Prefix a:80]}
+    - {name: demo/two, created: 3, annotations: {auth-url: "https://h.x.io/two"}, rules: [two.x.io / Prefix a:80]}
+    - {name: hr/late, created: 4, rules: [h.x.io /one Prefix g:80, h.x.io /two/below Prefix g:80]}
+    - {name: third/t, created: 4, rules: [h.x.io /two Prefix t:80]}
+    expect:
+      hosts:
+        h.x.io:
+          owner: demo
+          certificates: []
+          routes: [prefix /two/below -> hr/g:80, prefix /one -> 503, prefix /hr -> hr/g:80, prefix / -> demo/a:80, prefix /two -> 503]
+        one.x.io: &user {owner: demo, certificates: [], routes: [prefix / -> demo/a:80]}
+        two.x.io: *user
+      findings:
+      - Ingress/hr/late Warning PathConflict ... Ingress demo/one
+      - Ingress/third/t Warning PathConflict ... Ingress demo/two

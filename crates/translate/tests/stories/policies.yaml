@@ -73,3 +73,21 @@ stories:
     expect:
       resources: {fragment/Ingress/demo/a/h.x.io: {actions: [*asked, {policies: null}]}}
       findings: [Ingress/demo/a Note RegexMode]
+  in a permitted namespace, only an own authentication service replaces that of the fleet:
+    fleet: {globalAuth: {url: "http://sso.x.io/"}, tenancy: {globalAuthOptOut: [demo]}}
+    ingresses:
+    - {name: demo/a, rules: [h.x.io /a Prefix web:80]}
+    - {name: demo/b, annotations: {auth-url: "http://auth.x.io/"}, rules: [h.x.io /b Prefix web:80]}
+    expect:
+      actions:
+        h.x.io prefix /a: {policies: [scalws/default/fleet-auth]}
+        h.x.io prefix /b: {policies: [demo/b/access]}
+  without satisfy any or without credentials, the allow list of the fleet stays a policy of its own:
+    fleet: {defaultAllowSourceRanges: [10.0.0.0/8]}
+    ingresses:
+    - {name: demo/a, annotations: {auth-url: "http://auth.x.io/"}, rules: [h.x.io /a Prefix web:80]}
+    - {name: demo/b, annotations: {satisfy: any}, rules: [h.x.io /b Prefix web:80]}
+    expect:
+      actions:
+        h.x.io prefix /a: {policies: [scalws/default/fleet-allow, demo/a/access]}
+        h.x.io prefix /b: {policies: [scalws/default/fleet-allow]}

@@ -14,16 +14,17 @@ stories:
         denySourceRanges: [10.6.6.6]
         satisfy: Any
         basicAuth: {secretName: users, realm: Staff}
-        externalAuth: {url: "http://sso.x.io:81/auth", method: POST, signinURL: /in, responseHeaders: [X-Email]}
+        externalAuth: {url: "http://sso.x.io:81/auth", method: POST, signinURL: /in, responseHeaders: [X-Email], alwaysSetCookie: true}
+        authRequestHeaders: {set: [{name: X-Key, value: k}]}
         jwt: {issuer: id, audiences: [shop], jwks: {url: "https://id.x.io:8443?v=1"}, claimsToHeaders: [{claim: sub, header: X-User}]}
         limits: {rates: [{requests: 10}]}
-        cors: {allowOrigins: ["https://*.X.io"], allowMethods: [GET, PUT]}
+        cors: {allowOrigins: ["https://*.X.io"], allowMethods: [GET, PUT], exposeHeaders: [x-a]}
         maxBodyBytes: 10
         requestHeaders: {set: [{name: X-Team, value: "$$1 $host"}], remove: [X-Debug, x-team]}
         responseHeaders: {remove: [X-A], add: [{name: X-B, value: b, onlyOnSuccess: true}]}
         rules:
         - {when: [{host: {exact: [Old.x.io]}}, {methods: [GET], not: true}], redirect: {url: "https://new.x.io$request_uri"}}
-        - {when: [{header: {name: User-Agent, regex: [bot]}}], respond: {statusCode: 403}}
+        - {when: [{header: {name: User-Agent, regex: [bot]}}, {sourceRanges: [10.1.0.0/16]}], respond: {statusCode: 403}}
       RoutePolicy/a/unused: {denySourceRanges: [10.0.0.0/8]}
     ingresses:
     - {name: a/i, annotations: {scalws.io/policy: p}, rules: [h.x.io / Prefix web:80, h.x.io /.well-known/acme-challenge Prefix web:80]}
@@ -39,14 +40,15 @@ stories:
           deny: [10.6.6.6/32]
           satisfy: any
           basic: {realm: Staff}
-          external: {pool: a/sso.x.io/81/dns, method: POST, responseHeaders: [x-email], signin: {}}
+          external:
+            {pool: a/sso.x.io/81/dns, host: sso.x.io, target: [{text: /auth}], method: POST, secretHeaders: ..., responseHeaders: [x-email], signin: {}, alwaysSetCookie: true}
           jwt: {keys: {remote: {pool: a/id.x.io/8443/dns-tls, host: "id.x.io:8443", target: "/?v=1"}}, claimHeaders: [[sub, x-user]]}
           limits: {rates: [{requests: 10, seconds: 1, burst: 0}], status: 429}
-          cors: {origins: ["https://*.x.io"], methods: "GET, PUT", gatewayApi: true}
+          cors: {origins: ["https://*.x.io"], methods: "GET, PUT", expose: x-a, gatewayApi: true}
           responseHeaders: [{name: x-a, value: null}, {name: x-b, append: true, onlyOnSuccess: true}]
           rules:
           - {when: [{test: {host: [{exact: old.x.io}]}}, {test: {method: [GET]}, not: true}], status: 302, location: {}}
-          - {when: [{test: {header: [user-agent, [{regex: bot}]]}}], status: 403}
+          - {when: [{test: {header: [user-agent, [{regex: bot}]]}}, {test: {client: [10.1.0.0/16]}}], status: 403}
         "policy/a/p/RoutePolicy:no-auth": {allow: [10.0.0.0/8], satisfy: null, basic: null, jwt: null, external: null, rules: [{}, {}]}
   policies come after the lists of the fleet and before the annotations, and a rule never precedes global auth:
     fleet: {blockedUserAgents: [bot], globalAuth: {url: "http://sso.x.io/"}, defaultAllowSourceRanges: [10.0.0.0/8]}
@@ -165,3 +167,16 @@ stories:
       - Ingress/z/i Warning PathConflict ... "/keys" of host id.x.io would receive the authentication requests of Ingress a/i
       - Ingress/z/i Warning PathConflict ... "/auth" of host id.x.io would receive the authentication requests of Ingress a/i
       - RoutePolicy/a/p Warning KeysUnencrypted
+  the policies of one namespace do not displace that of another from an authentication path:
+    fleet: {tenancy: {crossNamespacePaths: true}}
+    gatewayApi:
+      RoutePolicy/z/one: {created: 1, externalAuth: &auth {url: "https://id.x.io/auth"}}
+      RoutePolicy/z/two: {created: 1, externalAuth: *auth}
+      RoutePolicy/a/p: {created: 2, externalAuth: *auth}
+    ingresses:
+    - {name: a/id, created: 1, rules: [id.x.io / Prefix web:80]}
+    - {name: z/user, created: 1, annotations: {scalws.io/policy: "one,two"}, rules: [z.x.io / Prefix web:80]}
+    - {name: a/user, created: 2, annotations: {scalws.io/policy: p}, rules: [a.x.io / Prefix web:80]}
+    - {name: z/i, created: 3, rules: [id.x.io /auth Prefix web:80]}
+    expect:
+      findings: [Ingress/z/i Warning PathConflict ... would receive the authentication requests of]

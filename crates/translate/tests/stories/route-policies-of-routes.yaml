@@ -181,3 +181,12 @@ stories:
       findings:
       - Ingress/b/i Warning PathConflict ... "/keys" of host id.x.io would receive the authentication requests of RoutePolicy a/filter
       - Ingress/b/i Warning PathConflict ... "/auth" of host id.x.io would receive the authentication requests of RoutePolicy a/target
+
+  a policy applies to the named rule of a GRPCRoute:
+    gatewayApi:
+      Gateway/a/g: *gateway
+      GRPCRoute/a/r: {parentRefs: [{name: g}], rules: [{name: calls, backendRefs: *web}]}
+      RoutePolicy/a/p: {denySourceRanges: *some, targetRefs: [{group: gateway.networking.k8s.io, kind: GRPCRoute, name: r, sectionName: calls}]}
+    expect:
+      conditions: []
+      actions: {h.x.io:80 ...: {policies: [a/p/RoutePolicy]}}

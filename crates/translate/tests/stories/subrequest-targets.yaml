@@ -104,3 +104,11 @@ stories:
         h.x.io:80 prefix /a: {action: {respond: 500}}
       findings:
       - HTTPRoute/a/r Warning ... add sso/admin to spec.settings.tenancy.subrequestTargets
+  a route of another namespace does not learn the server that a policy was denied:
+    gatewayApi:
+      Gateway/sso/g: {gatewayClassName: scalws, listeners: [{name: http, port: 80, protocol: HTTP, hostname: h.x.io, allowedRoutes: {namespaces: {from: All}}}]}
+      RoutePolicy/sso/p: {externalAuth: {url: "http://hidden.third.svc/"}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: g}]}
+      HTTPRoute/a/r: {parentRefs: [{namespace: sso, name: g}], rules: [{backendRefs: *web}]}
+    expect:
+      actions: {h.x.io:80 prefix /: {action: {respond: 500}}}
+      findings: [HTTPRoute/a/r Warning ... contact its owner]

@@ -146,3 +146,62 @@ fn header(option: wire::HeaderValueOption) -> Option<Header> {
     let value = if value.is_empty() { raw_value } else { value };
     Some(Header { name: HeaderName::from_bytes(&key).ok()?, value: HeaderValue::from_bytes(&value).ok()?, action })
 }
+
+#[cfg(test)]
+mod tests {
+    use router::{Hop, MatchBudget};
+
+    use super::*;
+    use crate::protocol::headers::{CertificateHeaders, ForwardingOptions};
+    use crate::protocol::validate::Authority;
+
+    /// Returns the attributes that the service receives.
+    fn attributes(origin: &Origin<'_>) -> wire::AttributeContext {
+        let (head, ()) = http::Request::new(()).into_parts();
+        let budget = MatchBudget::default();
+        let info = origin.request_info(&head, "/", None, &budget);
+        let request = CheckRequest { info: &info, origin, host: "a.example", id: b"", body: b"", size: None };
+        wire::CheckRequest::decode(&request.encode()[..]).unwrap().attributes.unwrap()
+    }
+
+    #[test]
+    fn the_service_learns_the_principal_the_protocol_and_only_a_port_that_is_the_clients() {
+        let authority = Authority { written: "a.example".to_owned(), host: "a.example".to_owned() };
+        let options = ForwardingOptions::default();
+        let client = Hop { address: [192, 0, 2, 1].into(), https: true, port: 443 };
+        let certificate = CertificateHeaders {
+            verify: HeaderValue::from_static("SUCCESS"),
+            subject: None,
+            issuer: None,
+            pem: None,
+            principal: Some("spiffe://a/b".to_owned()),
+        };
+        let direct = Origin { peer_port: 4711, ..Origin::direct(client, &authority, &options) };
+        for (origin, expected) in [
+            (direct, "192.0.2.1:4711 HTTP/1.1 "),
+            (Origin { peer: [10, 0, 0, 1].into(), version: Version::HTTP_10, ..direct }, "192.0.2.1:0 HTTP/1.0 "),
+            (
+                Origin { certificate: Some(&certificate), version: Version::HTTP_2, ..direct },
+                "192.0.2.1:4711 HTTP/2 spiffe://a/b",
+            ),
+        ] {
+            let attributes = attributes(&origin);
+            let wire::Peer { address, principal } = attributes.source.unwrap();
+            let wire::SocketAddress { address, port_value } = address.unwrap().socket_address.unwrap();
+            let protocol = attributes.request.unwrap().http.unwrap().protocol;
+            assert_eq!(format!("{address}:{port_value} {protocol} {principal}"), expected);
+        }
+    }
+
+    #[test]
+    fn each_list_of_headers_is_limited() {
+        // `headers`, `headers_to_remove` and `response_headers_to_add` of `OkHttpResponse`, each with the name `a`.
+        for entry in [&b"\x12\x05\x0a\x03\x0a\x01a"[..], b"\x2a\x01a", b"\x32\x05\x0a\x03\x0a\x01a"] {
+            for (count, is_valid) in [(HEADERS_MAX, true), (HEADERS_MAX + 1, false), (10 * HEADERS_MAX, false)] {
+                let mut message = Vec::new();
+                prost::encoding::bytes::encode(3, &entry.repeat(count), &mut message);
+                assert_eq!(CheckResponse::decode(&message).is_some(), is_valid, "{count} of {entry:?}");
+            }
+        }
+    }
+}

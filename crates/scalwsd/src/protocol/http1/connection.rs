@@ -460,15 +460,77 @@ impl Drop for IncomingBody {
 mod tests {
     use super::*;
     use crate::budget::{Budget, Limits, MeteredStream};
+    use http_body_util::StreamBody;
+    use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpStream};
 
-    #[tokio::test]
-    async fn a_body_of_tiny_chunks_lets_other_tasks_run() {
+    /// Returns a connection that has read `input`, and its peer.
+    async fn connected(input: &str) -> (Connection, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let charge = Budget::new(Limits::new(1 << 30, 100), Arc::default()).accept([192, 0, 2, 1].into());
-        let connection =
-            Connection::new(MeteredStream::new(socket, &charge)).with_input("1\r\nx\r\n".repeat(10_000).into());
+        let connection = Connection::new(MeteredStream::new(socket, &charge)).with_input(input.to_owned().into());
+        (connection, listener.accept().await.unwrap().0)
+    }
+
+    /// Returns what the peer receives of a body with these frames, or the error of the write.
+    async fn written(frames: &[&'static str], framing: Framing) -> Result<String, String> {
+        let (mut connection, mut peer) = connected("").await;
+        let frames = frames.iter().map(|data| io::Result::Ok(Frame::data(Bytes::from_static(data.as_bytes()))));
+        let mut body = StreamBody::new(futures_util::stream::iter(frames));
+        connection.write_message(&mut Vec::new(), &mut body, framing, &[]).await.map_err(|error| error.to_string())?;
+        connection.close();
+        let mut received = String::new();
+        peer.read_to_string(&mut received).await.unwrap();
+        Ok(received)
+    }
+
+    #[tokio::test]
+    async fn an_empty_frame_does_not_end_a_chunked_body() {
+        assert_eq!(written(&["a", "", "b"], Framing::Chunked).await.unwrap(), "1\r\na\r\n1\r\nb\r\n0\r\n\r\n");
+    }
+
+    #[tokio::test]
+    async fn a_body_is_written_only_with_its_declared_length() {
+        assert_eq!(written(&["a", "b"], Framing::Length(2)).await.unwrap(), "ab");
+        for length in [1, 3] {
+            let error = written(&["a", "b"], Framing::Length(length)).await.unwrap_err();
+            assert_eq!(error, "the body does not have its declared length");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_rest_of_a_body_is_never_read_as_anything_else() {
+        let (mut connection, _peer) = connected("GET / HTTP/1.1\r\n\r\n").await;
+        let body = connection.body(Framing::Length(18), false).unwrap();
+        assert!(connection.read_u8().await.is_err(), "a tunnel took a byte of the body");
+        drop(body);
+        assert!(!connection.begin_response(&mut Vec::new()), "the connection would be kept");
+        assert!(poll_fn(|cx| connection.poll_head(cx, 4096, head::parse_request)).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_body_that_was_not_requested_with_100_continue_is_not_awaited() {
+        let (connection, _peer) = connected("").await;
+        let _body = connection.body(Framing::Length(1), true).unwrap();
+        assert!(!connection.begin_response(&mut Vec::new()));
+    }
+
+    #[tokio::test]
+    async fn a_head_that_arrives_in_parts_is_parsed_at_its_end_or_at_the_limit() {
+        for (rest, expected) in [("\n\n", Ok(())), ("\r\n\r\n", Ok(())), (&"x".repeat(100), Err(431))] {
+            let (connection, mut peer) = connected("GET / HTTP/1.1\r\nX: x").await;
+            let mut head = poll_fn(|cx| connection.poll_head(cx, 100, head::parse_request));
+            assert!(poll_immediate(&mut head).await.is_none());
+            peer.write_all(rest.as_bytes()).await.unwrap();
+            drop(peer);
+            assert_eq!(head.await.unwrap().map(drop).map_err(|status| status.as_u16()), expected, "{rest:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_body_of_tiny_chunks_lets_other_tasks_run() {
+        let (connection, _peer) = connected(&"1\r\nx\r\n".repeat(10_000)).await;
         let mut body = connection.body(Framing::Chunked, false).unwrap();
         let frames = poll_fn(|cx| Poll::Ready((0..).take_while(|_| body.poll_frame(cx).is_ready()).count())).await;
         assert!((1..1_000).contains(&frames), "{frames}");

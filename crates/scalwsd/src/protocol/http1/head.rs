@@ -456,4 +456,15 @@ mod tests {
             assert!(response(&format!("HTTP/1.{rest}"), Method::GET).is_err(), "{rest:?}");
         }
     }
+
+    #[test]
+    fn a_response_head_is_limited_in_bytes() {
+        let head = |bytes: usize| Bytes::from(format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", "x".repeat(bytes - 24)));
+        let parse = |mut input: Bytes| parse_response(&mut input, 4096, &Method::GET).map(|head| head.is_some());
+        assert_eq!(parse(head(4096)), Ok(true));
+        assert_eq!(parse(head(4097).slice(..4095)), Ok(false));
+        for input in [head(4097).slice(..4096), head(4097), head(10_000)] {
+            assert_eq!(parse(input), Err("the response head is too large"));
+        }
+    }
 }

@@ -195,10 +195,11 @@ async fn the_password_for_a_route_policy_reaches_no_policy_of_another_namespace(
         guarded.routes(vec![("/", route)]).await;
 
         let login = super::login("ali:open sesame");
-        let reply = guarded.get(&[&login]).await;
+        let reply = guarded.get(&[&login, "X-Other: 1"]).await;
         assert_eq!((reply.status, lines(&reply, "x-echo").len()), (200, 0));
         let subrequest = guarded.requested.recv().await.unwrap();
         assert_eq!(subrequest.contains("Basic"), is_visible, "{subrequest}");
+        assert_eq!(values(&subrequest, "x-other"), ["1"], "only the password is hidden");
         assert_eq!(guarded.fetch(1, "PUT /", &[&login]).await.status, if is_visible { 418 } else { 200 });
         while guarded.requested.try_recv().is_ok() {}
     }

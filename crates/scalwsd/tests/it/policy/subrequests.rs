@@ -107,3 +107,12 @@ async fn an_authentication_loop_between_proxies_ends_whatever_the_tenant_does_to
         assert_eq!([one.denied("external_error"), two.denied("external_error")], [2, 2], "{value}");
     }
 }
+
+#[tokio::test]
+async fn a_chain_of_subrequests_is_served_up_to_its_maximum_depth() {
+    let guarded = Guarded::new().await;
+    for (depth, status) in [(router::subrequest::DEPTH_MAX, 200), (router::subrequest::DEPTH_MAX + 1, 508)] {
+        let marks = vec!["CDN-Loop: scalws-1; for=\"192.0.2.1\""; depth];
+        assert_eq!(guarded.get(&marks).await.status, status, "{depth}");
+    }
+}

@@ -223,3 +223,26 @@ async fn without_keys_from_the_server_requests_get_503() {
     // A connection to 0.0.0.0 would reach the server on loopback.
     assert_eq!((good.proxy("0.0.0.0").await.get(&[&valid("EdDSA")]).await.status, good.fetches()), (503, 0));
 }
+
+#[tokio::test]
+async fn a_token_is_tried_with_every_key_that_may_have_signed_it() {
+    let mut guarded = Guarded::new().await;
+    let mut keys = ["next", "ed"].map(|name| TOKENS["keys"][name].clone());
+    for key in &mut keys {
+        key["kid"] = Value::Null;
+    }
+    guarded.set_policy(json!({"jwt": guarded.jwt_with_file(&json!({"keys": keys}).to_string())})).await;
+    assert_eq!(guarded.get(&[&valid("EdDSA")]).await.status, 200);
+}
+
+#[tokio::test]
+async fn a_key_set_in_a_file_is_limited_in_bytes() {
+    let mut guarded = Guarded::new().await;
+    let keys = key_set(&["ed"]);
+    for (bytes, status) in [(64 << 10, 200), ((64 << 10) + 1, 503)] {
+        let padded = keys.clone() + &" ".repeat(bytes - keys.len());
+        let body = json!({"jwt": guarded.jwt_with_file(&padded)});
+        guarded.fixture.commit([policy("p", &body)]).await;
+        assert_eq!(guarded.get(&[&valid("EdDSA")]).await.status, status, "{bytes}");
+    }
+}
