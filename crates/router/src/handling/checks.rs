@@ -12,6 +12,8 @@ use crate::subrequest::{self, Subrequest};
 use crate::{Access, RequestInfo, cors, redirect};
 
 /// One check of a route. A number is an index into [`RouteChecks::policies`].
+///
+/// A check runs only if [`RouteChecks::order`] lists it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Check {
     /// Detects a loop of subrequests, redirects to HTTPS, and requires TLS and live policies.

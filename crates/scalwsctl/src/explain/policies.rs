@@ -218,20 +218,33 @@ impl<'a> Explainer<'a> {
 
 /// Names what a policy configures. Header values are omitted, because they may be credentials.
 fn contents(body: &PolicyBody) -> String {
-    let rules = count(body.rules.len(), "rule");
-    let names: BTreeSet<_> = body.response_headers.iter().map(|header| header.name.as_str()).collect();
-    let response_headers = format!("response headers ({})", Vec::from_iter(names).join(", "));
+    let PolicyBody {
+        deny,
+        allow,
+        basic,
+        external,
+        satisfy: _,
+        limits,
+        cors,
+        jwt,
+        rules,
+        request_headers,
+        response_headers,
+    } = body;
+    let rule_count = count(rules.len(), "rule");
+    let names: BTreeSet<_> = response_headers.iter().map(|header| header.name.as_str()).collect();
+    let response_header_names = format!("response headers ({})", Vec::from_iter(names).join(", "));
     let parts = [
-        (!body.deny.is_empty(), "deny list"),
-        (body.limits.is_some(), "limits"),
-        (body.cors.is_some(), "CORS"),
-        (!body.rules.is_empty(), rules.as_str()),
-        (body.allow.is_some(), "allow list"),
-        (body.basic.is_some(), "basic auth"),
-        (body.jwt.is_some(), "JWT"),
-        (body.external.is_some(), "external auth"),
-        (body.request_headers.is_some(), "request headers"),
-        (!body.response_headers.is_empty(), response_headers.as_str()),
+        (!deny.is_empty(), "deny list"),
+        (limits.is_some(), "limits"),
+        (cors.is_some(), "CORS"),
+        (!rules.is_empty(), rule_count.as_str()),
+        (allow.is_some(), "allow list"),
+        (basic.is_some(), "basic auth"),
+        (jwt.is_some(), "JWT"),
+        (external.is_some(), "external auth"),
+        (request_headers.is_some(), "request headers"),
+        (!response_headers.is_empty(), response_header_names.as_str()),
     ];
     parts.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)).collect::<Vec<_>>().join(", ")
 }

@@ -89,7 +89,19 @@ impl From<EarlyResponse> for Denial {
             EarlyResponse::Rule(_) | EarlyResponse::AmbiguousRule => Some(Reason::Rule),
             EarlyResponse::TooManyInterpretations | EarlyResponse::TooLargeToAuthorize(_) => Some(Reason::External),
             EarlyResponse::OverBudget(_) => Some(Reason::RegexBudget),
-            _ => None,
+            EarlyResponse::HealthCheck
+            | EarlyResponse::InvalidPath(_)
+            | EarlyResponse::OtherListener
+            | EarlyResponse::NoHost
+            | EarlyResponse::NoHttps
+            | EarlyResponse::HostNotLive
+            | EarlyResponse::AmbiguousRoute
+            | EarlyResponse::NoRoute
+            | EarlyResponse::RouteNotLive
+            | EarlyResponse::Loop
+            | EarlyResponse::ToHttps { .. }
+            | EarlyResponse::PolicyNotLive
+            | EarlyResponse::Preflight => None,
         };
         if let EarlyResponse::Rule(response) = early
             && let Some(body) = response.body

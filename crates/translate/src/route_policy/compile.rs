@@ -42,26 +42,45 @@ struct Compiler<'a> {
 
 /// Compiles a policy. An absent file counts as empty, so that a missing Secret hides no error in the spec.
 pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedFiles) -> Parsed<Compiled> {
-    each("spec.targetRefs", &spec.target_refs, TARGETS_MAX, target)?;
-    if spec.allow_source_ranges.as_ref().is_some_and(Vec::is_empty) {
+    // Without `..`, so that a new field cannot be ignored.
+    let RoutePolicySpec {
+        target_refs,
+        allow_source_ranges,
+        deny_source_ranges,
+        satisfy,
+        basic_auth,
+        external_auth,
+        jwt,
+        limits: limits_spec,
+        cors: cors_spec,
+        request_headers: request_headers_spec,
+        auth_request_headers,
+        response_headers: response_headers_spec,
+        rules: rule_specs,
+        // Read by `ForwardSettings::of_policy`.
+        max_body_bytes: _,
+    } = spec;
+    each("spec.targetRefs", target_refs, TARGETS_MAX, target)?;
+    if allow_source_ranges.as_ref().is_some_and(Vec::is_empty) {
         return invalid("spec.allowSourceRanges", "the list is empty; add a range, or remove it to allow all clients");
     }
-    if spec.basic_auth.is_some() && spec.jwt.is_some() && spec.satisfy == PolicySatisfy::All {
+    if basic_auth.is_some() && jwt.is_some() && *satisfy == PolicySatisfy::All {
         return invalid("spec.satisfy", "basicAuth and jwt both read Authorization; set satisfy to Any, or remove one");
     }
-    let (rules, regex_bytes) = rules::compile(&spec.rules)?;
-    let allow = spec.allow_source_ranges.as_deref();
+    let (rules, regex_bytes) = rules::compile(rule_specs)?;
+    let allow = allow_source_ranges.as_deref();
+    // What also applies below `noAuthPaths`: everything except authentication.
     let common = PolicyBody {
-        deny: networks("spec.denySourceRanges", &spec.deny_source_ranges)?,
+        deny: networks("spec.denySourceRanges", deny_source_ranges)?,
         allow: allow.map(|ranges| networks("spec.allowSourceRanges", ranges)).transpose()?,
-        limits: spec.limits.as_ref().map(limits).transpose()?,
-        cors: spec.cors.as_ref().map(cors).transpose()?,
+        limits: limits_spec.as_ref().map(limits).transpose()?,
+        cors: cors_spec.as_ref().map(cors).transpose()?,
         rules,
-        response_headers: response_headers(&spec.response_headers)?,
+        response_headers: response_headers(response_headers_spec)?,
         ..PolicyBody::default()
     };
-    let mut headers = request_headers("spec.requestHeaders", &spec.request_headers, false)?;
-    let auth_request_headers = request_headers("spec.authRequestHeaders", &spec.auth_request_headers, true)?;
+    let mut headers = request_headers("spec.requestHeaders", request_headers_spec, false)?;
+    let auth_request_headers = request_headers("spec.authRequestHeaders", auth_request_headers, true)?;
     let forwarding = ForwardSettings::of_policy(spec);
     let without_lists = PolicyBody { deny: Vec::new(), allow: None, rules: Vec::new(), ..common.clone() };
     let has_http_settings =
@@ -69,17 +88,16 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
 
     let namespace = &*id.key().namespace;
     let mut compiler = Compiler { namespace, files, shared: SharedResources::default(), servers: Vec::new() };
-    let basic = spec.basic_auth.as_ref().map(|basic| compiler.basic(&basic.realm)).transpose()?;
-    let jwt = spec.jwt.as_ref().map(|jwt| compiler.jwt(jwt)).transpose()?;
-    let external =
-        spec.external_auth.as_ref().map(|auth| compiler.external(auth, &auth_request_headers)).transpose()?;
+    let basic = basic_auth.as_ref().map(|basic| compiler.basic(&basic.realm)).transpose()?;
+    let jwt = jwt.as_ref().map(|jwt| compiler.jwt(jwt)).transpose()?;
+    let external = external_auth.as_ref().map(|auth| compiler.external(auth, &auth_request_headers)).transpose()?;
     let has_auth = basic.is_some() || jwt.is_some() || external.is_some();
     let claims = jwt.iter().flat_map(|jwt| &jwt.claim_headers).map(|(_, header)| header);
     let mut identity: Vec<_> = claims.chain(external.iter().flat_map(|auth| &auth.response_headers)).cloned().collect();
     // Browsers send the password to paths without authentication too.
     identity.extend(basic.is_some().then(|| "authorization".to_owned()));
 
-    let satisfy = if spec.satisfy == PolicySatisfy::Any { Satisfy::Any } else { Satisfy::All };
+    let satisfy = if *satisfy == PolicySatisfy::Any { Satisfy::Any } else { Satisfy::All };
     let body = PolicyBody { basic, jwt: jwt.map(Box::new), external, satisfy, ..common.clone() };
     let whole = resource(id, VARIANTS[0], body, &headers, compiler.shared)?;
     let response_header_names = common.response_headers.iter().map(|header| header.name.clone()).collect();
@@ -99,7 +117,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         response_header_names,
         servers: compiler.servers,
         has_auth,
-        has_rules: !spec.rules.is_empty(),
+        has_rules: !rule_specs.is_empty(),
         has_http_settings,
         regex_bytes,
     })
