@@ -175,3 +175,42 @@ impl OwnerTable {
         Some(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(rows: &[(u8, Option<&str>)]) -> OwnerTable {
+        let mut table = OwnerTable::default();
+        for (id, namespace) in rows {
+            table.update(RowId([*id; ID_BYTES]), *namespace, 0);
+        }
+        table
+    }
+
+    #[test]
+    fn the_version_changes_with_the_encoding() {
+        let history = [(1, Some("a")), (1, Some("b")), (1, None)];
+        let versions: BTreeSet<_> = (0..=3).map(|length| table(&history[..length]).version()).collect();
+        assert_eq!(versions.len(), 4);
+    }
+
+    #[test]
+    fn a_stored_row_differs_in_its_namespace_or_in_being_released() {
+        let mut own = table(&[(1, Some("a")), (2, Some("a")), (3, Some("a"))]);
+        let stored = table(&[(1, Some("a")), (2, Some("b")), (3, Some("a")), (3, None)]);
+        assert_eq!(own.overwrite(&stored), [2, 3].map(|id| RowId([id; ID_BYTES])).into());
+    }
+
+    #[test]
+    fn namespaces_share_any_limit_evenly() {
+        let rows: Vec<_> = (0..20).map(|id| (id, Some(["first", "other"][usize::from(id % 2)]))).collect();
+        for limit in 0..400 {
+            let (bytes, _) = table(&rows).encode(limit);
+            assert!(bytes.len() <= limit, "{limit}");
+            let decoded = OwnerTable::decode(&bytes);
+            let of_first = decoded.rows.values().filter(|row| row.namespace == "first").count();
+            assert!(of_first.abs_diff(decoded.rows.len() - of_first) <= 2, "{limit}");
+        }
+    }
+}

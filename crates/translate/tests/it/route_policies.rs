@@ -67,6 +67,7 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (set("a", "hunter2\r\nb: c"), "spec.requestHeaders.set[0].value: the value is invalid"),
         (set("a", "$hunter2"), "spec.requestHeaders.set[0].value: the value has an unknown variable"),
         (json!({"requestHeaders": {"set": "hunter2"}}), "spec.requestHeaders.set: expected a sequence"),
+        (json!({"rules": vec![json!({}); 100]}), "spec.rules: "),
         (json!({"rules": [{}]}), "spec.rules[0]: set exactly one of respond and redirect"),
         (json!({"rules": [{"respond": {"statusCode": 204, "body": "a"}}]}), "spec.rules[0]: body"),
         (json!({"rules": [{"redirect": {"url": "https://$http_x/"}}]}), "spec.rules[0].redirect.url"),
@@ -119,11 +120,11 @@ fn a_password_is_removed_on_paths_without_authentication() {
     let mut exempt = manifest("Ingress", "a", "i", 0, spec);
     exempt["apiVersion"] = json!("networking.k8s.io/v1");
     exempt["metadata"]["annotations"] = json!({POLICY: "p"});
-    let basic = policy("p", 0, json!({"basicAuth": {"secretName": "users"}}));
+    let basic = policy("p", 0, json!({"basicAuth": {"secretName": "users"}, "requestHeaders": {"remove": ["x-a"]}}));
     let translation = engine([Change::Put(object(users)), basic, Change::Put(object(exempt))]).translation();
     let files = translation.fleets.values().flat_map(|fleet| fleet.secrets.values());
     let headers: Vec<_> = files.filter_map(|file| config::read_secret_headers(file.as_slice()).ok()).collect();
-    assert_eq!(headers, [[("authorization".to_owned(), config::Template::default())]]);
+    assert_eq!(headers, [["x-a", "authorization"].map(|name| (name.to_owned(), config::Template::default()))]);
 }
 
 #[test]
@@ -208,4 +209,20 @@ fn a_quarantined_policy_closes_its_targets() {
     let policy = object(manifest("RoutePolicy", "a", "p", 0, denying("Gateway", "g")));
     let engine = engine(gateway_and_route().into_iter().chain([Change::Put(policy.stand_in().unwrap().into())]));
     assert!(route_findings(&engine).contains("RoutePolicy a/p"), "{}", route_findings(&engine));
+}
+
+#[test]
+fn a_changed_secret_replaces_the_users_of_a_policy() {
+    let users = |name: &str| {
+        Change::Put(object(json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "a", "name": "users"},
+            "stringData": {"auth": format!("{name}:{{SHA}}piGucRdTwGb7+i3S1svNik60+fw=")},
+        })))
+    };
+    let basic = policy("p", 0, json!({"basicAuth": {"secretName": "users"}}));
+    let mut engine = engine([users("ann"), basic, ingress("i", &json!({POLICY: "p"}))]);
+    engine.apply(vec![users("bob")]);
+    let translation = engine.translation();
+    let files: Vec<_> = translation.fleets.values().flat_map(|fleet| fleet.secrets.values()).collect();
+    assert!(matches!(files[..], [file] if file.as_slice().starts_with(b"bob:")));
 }

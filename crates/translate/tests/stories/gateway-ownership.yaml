@@ -285,3 +285,12 @@ stories:
     gatewayApi: {Gateway/infra/g: *open, HTTPRoute/a/r: *older, HTTPRoute/b/r: *newer}
     expect:
       attached: {Gateway/infra/g#l: 2}
+
+  a name that a Gateway has on another port does not fall to the routes that its catch-all admits:
+    gatewayApi:
+      Gateway/infra/g:
+        gatewayClassName: scalws
+        listeners: [{name: l, port: 80, protocol: HTTP, allowedRoutes: *all}, {name: own, port: 8081, protocol: HTTP, hostname: h.x.io}]
+      HTTPRoute/a/r: *older
+    expect:
+      resources: {"fragment/Gateway/infra/g/*/h.x.io:80:unused": {actions: []}}

@@ -130,3 +130,13 @@ stories:
       findings:
       - Ingress/hr/late Warning PathConflict ... Ingress demo/one
       - Ingress/third/t Warning PathConflict ... Ingress demo/two
+  A path does not bypass a protected regex of its namespace on a host without regex mode:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io /a Prefix a:80]}
+    - {name: hr/open, created: 2, rules: [h.x.io /g Prefix g:80]}
+    - {name: hr/closed, created: 3, annotations: {use-regex: "true", allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /g/.*/x Prefix g:80]}
+    expect:
+      actions: {h.x.io prefix /g: {action: {respond: 503}}}
+      findings:
+      - Ingress/hr/open Warning PathConflict ... would bypass a regex of Ingress hr/closed
+      - Ingress/hr/closed Warning PathConflict ... regex mode

@@ -311,4 +311,13 @@ mod tests {
             assert_eq!(prepared(made).get(X_REQUEST_ID).unwrap().len(), 32);
         }
     }
+
+    #[test]
+    fn connection_removes_a_listed_header_unless_it_is_protected() {
+        let listed = ["x-forwarded-prefix", "x-real-ip", "x-request-id", "x-scheme", "x-other"];
+        let mut headers = map(&listed.map(|name| (name, "1")));
+        headers.insert("connection", listed.join(", ").try_into().unwrap());
+        remove_hop_by_hop(&mut headers);
+        assert_eq!(listed.map(|name| headers.contains_key(name)), [true, true, true, true, false]);
+    }
 }

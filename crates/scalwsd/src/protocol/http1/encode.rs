@@ -127,4 +127,13 @@ mod tests {
         last_chunk(&mut out, &map(&[("a", "1"), ("b", "2"), ("host", "3")]), &declared);
         assert_eq!(out, b"0\r\na: 1\r\n\r\n");
     }
+
+    #[test]
+    fn a_response_has_exactly_one_date() {
+        for head in [Response::builder(), Response::builder().header(DATE, "Sun, 06 Nov 1994 08:49:37 GMT")] {
+            let mut out = Vec::new();
+            response(&mut out, &head.body(()).unwrap(), Version::HTTP_11, None);
+            assert_eq!(String::from_utf8(out).unwrap().to_lowercase().matches("\r\ndate: ").count(), 1);
+        }
+    }
 }

@@ -183,10 +183,15 @@ async fn the_password_for_a_route_policy_reaches_no_policy_of_another_namespace(
     tenant["rules"] = json!([{"when": [{"test": {"header": ["authorization", [{"prefix": "Basic"}]]}}, {"test": {"method": ["PUT"]}}], "status": 418}]);
     guarded.set_policy(tenant).await;
     let basic = json!({"basic": {"users": guarded.fixture.write_key(super::ALI)}}).to_string();
-    for (namespace, suffix, body, is_visible) in
-        [("infra", "", basic.as_str(), false), ("infra", ":no-auth", "{}", false), ("t", "", basic.as_str(), true)]
-    {
-        let variant = format!("{}{suffix}", config::PolicyName::ROUTE_POLICY);
+    let route_policy = config::PolicyName::ROUTE_POLICY;
+    for (namespace, variant, body, is_visible) in [
+        ("infra", route_policy.to_owned(), basic.as_str(), false),
+        ("infra", format!("{route_policy}:no-auth"), "{}", false),
+        ("t", route_policy.to_owned(), basic.as_str(), true),
+        // The policy of annotations: ingress-nginx sends this password to the global authentication service.
+        ("infra", "access".to_owned(), basic.as_str(), true),
+    ] {
+        let of_annotations = !variant.starts_with(route_policy);
         let name = config::PolicyName { namespace: namespace.to_owned(), name: "gateway".to_owned(), variant };
         let id = config::ResourceId { kind: config::Kind::Policy, name: name.to_name() };
         guarded.fixture.commit([crate::fixture::raw(id, None, body)]).await;
@@ -196,7 +201,7 @@ async fn the_password_for_a_route_policy_reaches_no_policy_of_another_namespace(
 
         let login = super::login("ali:open sesame");
         let reply = guarded.get(&[&login, "X-Other: 1"]).await;
-        assert_eq!((reply.status, lines(&reply, "x-echo").len()), (200, 0));
+        assert_eq!((reply.status, lines(&reply, "x-echo").len()), (200, usize::from(of_annotations)));
         let subrequest = guarded.requested.recv().await.unwrap();
         assert_eq!(subrequest.contains("Basic"), is_visible, "{subrequest}");
         assert_eq!(values(&subrequest, "x-other"), ["1"], "only the password is hidden");

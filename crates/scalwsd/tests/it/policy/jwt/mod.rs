@@ -204,9 +204,12 @@ async fn rotated_keys_are_fetched_at_a_limited_rate() {
     assert_eq!((guarded.get(&[&old]).await.status, server.fetches()), (200, 1), "the keys must survive a rebuild");
     // Each of these requests has an unknown key ID until the minimum interval between fetches has passed.
     let mut connection = guarded.connect(1).await;
-    let is_accepted = async || send(&mut connection, &request("GET /", &[&new])).await.status == 200;
+    let is_accepted = async || {
+        let is_accepted = send(&mut connection, &request("GET /", &[&new])).await.status == 200;
+        assert_eq!(is_accepted, server.fetches() == 2, "the request that causes the fetch must use its keys");
+        is_accepted
+    };
     testkit::until_async(Duration::from_secs(60), "the new key is accepted", is_accepted).await;
-    assert_eq!(server.fetches(), 2);
     assert_eq!(guarded.get(&[&old]).await.status, 401);
 }
 
