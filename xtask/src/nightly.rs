@@ -1,4 +1,4 @@
-//! `cargo xtask nightly`: the checks that take too long to run on every change, as jobs of less than an hour each.
+//! `cargo xtask nightly`: the checks that take too long to run on every change, as jobs that can run apart.
 
 use std::time::Duration;
 
