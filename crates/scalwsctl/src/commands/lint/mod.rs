@@ -145,11 +145,27 @@ fn examine(
         },
         ..ObjectStatus::default()
     }));
+    objects.extend(cluster_state.iter().filter_map(|object| invalid_template(object)));
     let files = directory.take_findings().into_iter().filter(|(_, findings)| !findings.is_empty()).map(file_status);
     // Unparsable documents are among the file findings.
     let values = values.into_iter().filter_map(|(path, value)| Some((display_path(&path), value.ok()?)));
     let warnings = values.flat_map(|(path, value)| typos::find(&path, value, cluster_state)).collect();
     Report { files: files.collect(), objects, warnings, unused: directory.ignored() }
+}
+
+/// Returns the invalid settings of a ProxyFleetTemplate. Translation reports them only on a class that uses it, and
+/// that is often not in the directory.
+fn invalid_template(object: &Object) -> Option<ObjectStatus> {
+    let Object::FleetTemplate(template) = object else { return None };
+    if template.bad_settings.is_empty() {
+        return None;
+    }
+    let events = template.bad_settings.iter().map(|bad| Event {
+        kind: EventType::Warning,
+        reason: reasons::SETTING_INVALID.to_owned(),
+        message: format!("{}: {}", bad.field, bad.why),
+    });
+    Some(ObjectStatus { reference: object.id().to_string(), events: events.collect(), ..ObjectStatus::default() })
 }
 
 /// Turns the rejection for a missing Secret into a warning, because Secrets are often kept outside of the directory.
@@ -347,6 +363,25 @@ mod tests {
         let report = examine_texts(&[&fleet.replace("limitStatusCode", "limitstatuscode")]);
         let text = render(&report, 1, Paint::plain());
         assert!(!report.is_good() && text.contains("did you mean limitStatusCode?"), "{text}");
+    }
+
+    #[test]
+    fn an_invalid_or_renamed_setting_of_a_template_is_an_error_without_its_class() {
+        let template = |spec: &str| {
+            format!(
+                "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleetTemplate\nmetadata: {{name: t, namespace: a}}\n{spec}"
+            )
+        };
+        assert!(examine_texts(&[&template("spec: {settings: {hsts: {maxAgeSeconds: 1}}}")]).is_good());
+        for (spec, expected) in [
+            ("spec: {ingress: {}}", "spec.ingress: was renamed to settings"),
+            ("spec: {settings: {hsts: {maxAge: 1}}}", "was renamed to maxAgeSeconds"),
+            ("spec: {settings: {blockedSourceRanges: [x]}}", "spec.settings.blockedSourceRanges"),
+        ] {
+            let report = examine_texts(&[&template(spec)]);
+            let text = render(&report, 1, Paint::plain());
+            assert!(!report.is_good() && text.contains(expected), "{text}");
+        }
     }
 
     #[test]
