@@ -1,4 +1,5 @@
-//! The traffic generator sends requests at a constant rate, without retries, and records every failure.
+//! The traffic generator sends requests at a constant rate, without retries, and records every failure. It slows down
+//! while the machine is overloaded.
 
 mod client;
 pub mod controller;
