@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 
 use crate::steps::{self, Step};
-use crate::{clippy_command, command, conformance, deny, docs, fmt, repository, test, tidy};
+use crate::{clippy, conformance, deny, docs, fmt, test, tidy};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -21,21 +21,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         ("docs", &|| docs::run(true)),
         ("test", &|| test::run(&test::Options::default())),
         ("cluster", &|| test::run(&test::Options { cluster: true, ..test::Options::default() })),
-        ("conformance and clippy", &conformance_and_clippy),
+        ("conformance", &|| conformance::run(&conformance::Options::default())),
+        ("clippy", &clippy),
     ];
     steps::run(steps, options.fail_fast)
-}
-
-/// Runs both at once, because the suite mostly waits and its time limits are long.
-fn conformance_and_clippy() -> Result<()> {
-    let checks: [fn() -> Result<()>; 2] = [
-        || conformance::run(&conformance::Options::default()),
-        || {
-            let mut clippy = clippy_command();
-            // Cargo locks a target directory, and the suite's binaries are built in the default one.
-            clippy.env("CARGO_TARGET_DIR", repository::target().join("clippy"));
-            command::output(clippy).map(drop)
-        },
-    ];
-    command::parallel(2, &checks, |check| check()).into_iter().collect()
 }

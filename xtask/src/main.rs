@@ -22,7 +22,7 @@ mod tidy;
 mod up;
 mod version;
 
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -110,11 +110,7 @@ fn fmt(check: bool) -> Result<()> {
 
 /// Clippy over every target of every crate.
 fn clippy() -> Result<()> {
-    command::succeed(clippy_command())
-}
-
-fn clippy_command() -> Command {
-    cargo(["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])
+    command::succeed(cargo(["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"]))
 }
 
 fn main() -> ExitCode {

@@ -17,12 +17,12 @@ pub(crate) fn run(steps: &[Step], fail_fast: bool) -> Result<()> {
         let start = Instant::now();
         let result = step().inspect_err(|_| failed.push(*name));
         let result = result.map_or_else(|error| format!("FAILED: {error:#}"), |()| "ok".to_owned());
-        table += &format!("  {name:<22} {:>5} s  {result}\n", start.elapsed().as_secs());
+        table += &format!("  {name:<11} {:>5} s  {result}\n", start.elapsed().as_secs());
         if fail_fast && !failed.is_empty() {
             break;
         }
     }
-    eprintln!("\n{table}  {:<22} {:>5} s", "total", start.elapsed().as_secs());
+    eprintln!("\n{table}  total       {:>5} s", start.elapsed().as_secs());
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
     Ok(())
 }
