@@ -150,6 +150,17 @@ fn aliases_do_not_multiply_the_paths_of_another_ingress() {
 }
 
 #[test]
+fn aliases_do_not_multiply_the_paths_of_another_namespace() {
+    let small = ingress("small", &numbered("h#.x.io", 1), &numbered("/small/#", 1), &aliases(100));
+    let mut other = big(2_000, &json!({}));
+    other["metadata"]["namespace"] = json!("b");
+    let (proxy, served) = add(vec![shared_hosts::fleet(&json!({"crossNamespacePaths": true})), small, other]);
+    assert_eq!(served, Served::Full);
+    assert_eq!(get(&proxy, "alias0.x.io", "/big/1"), Outcome::Forwarded("b".to_owned()));
+    assert_eq!(get(&proxy, "alias99.x.io", "/big/1"), Outcome::Status(503));
+}
+
+#[test]
 fn names_in_tls_do_not_multiply_the_rules_without_a_host() {
     let mut hostless = ingress("big", &[String::new()], &numbered("/big/#", 2_000), &json!({}));
     hostless["spec"]["tls"] = json!([{"hosts": numbered("only#.x.io", 100)}]);

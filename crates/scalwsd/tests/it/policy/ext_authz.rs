@@ -63,6 +63,16 @@ async fn a_prefix_that_ends_in_a_slash_is_followed_by_the_whole_path() {
 }
 
 #[tokio::test]
+async fn a_target_with_dot_segments_is_not_sent_to_the_service() {
+    let mut guarded = Guarded::new().await;
+    let mut settings = ext_authz(json!({}), &[]);
+    settings["external"]["target"][0]["text"] = json!("/check/..");
+    guarded.set_policy(settings).await;
+    assert_eq!(guarded.fetch(1, "GET /healthz", &[]).await.status, 500);
+    assert!(guarded.requested.try_recv().is_err());
+}
+
+#[tokio::test]
 async fn without_a_list_all_headers_of_the_service_replace_those_of_the_client() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"underscoresInHeaders": true})).await;

@@ -2,6 +2,7 @@
 
 mod histories;
 mod model;
+mod paths;
 mod settings;
 
 use serde_json::{Value, json};
