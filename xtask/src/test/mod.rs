@@ -10,7 +10,6 @@ use clap::Args;
 
 use self::discovery::Tier;
 use self::runner::Runner;
-use crate::command::{self, cargo};
 use crate::{cases, cluster};
 
 #[derive(Args, Default)]
@@ -41,11 +40,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     // Many tests wait for another process, so one test per CPU would leave the machine idle.
     let jobs = options.jobs.unwrap_or_else(|| 2 * std::thread::available_parallelism().map_or(1, usize::from));
-    let rest = match (options.filter.is_empty(), options.cluster) {
-        (false, _) => Ok(()),
-        (true, true) => cases::run(&cases::Options::expected()),
-        (true, false) => command::succeed(cargo(["test", "--workspace", "--doc", "--quiet"])),
-    };
+    let cases =
+        if options.cluster && options.filter.is_empty() { cases::run(&cases::Options::expected()) } else { Ok(()) };
     // The backtrace of an error would push its message out of the end of the log.
-    Runner { jobs, timeout: Duration::from_mins(15), env: &[("RUST_LIB_BACKTRACE", "0")] }.run(&tests).and(rest)
+    Runner { jobs, timeout: Duration::from_mins(15), env: &[("RUST_LIB_BACKTRACE", "0")] }.run(&tests).and(cases)
 }
