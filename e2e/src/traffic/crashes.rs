@@ -42,7 +42,8 @@ pub struct CrashWatcher {
 }
 
 impl CrashWatcher {
-    /// Watches the children of `parent` that run `program`. `began` is the start of the traffic.
+    /// Watches the children of `parent` that run `program`, and their replacements. `began` is the start of the
+    /// traffic.
     pub fn watch(parent: u32, program: &str, began: Instant) -> CrashWatcher {
         let over = Arc::new(AtomicBool::new(false));
         let (stop, program, parent) = (Arc::clone(&over), program.to_owned(), parent.cast_signed());
@@ -104,12 +105,16 @@ fn watch_exits(
     over: &AtomicBool,
 ) -> Result<Vec<Crash>> {
     let mut crashes = Vec::new();
+    let replicas = alive.len();
     // Poll once more after the stop request so that no exit is missed.
     let mut last = false;
     while !last {
         last = over.load(Ordering::SeqCst);
         let looked = began.elapsed();
-        find(parent, program, &mut alive, looked);
+        // Reading all of /proc in every iteration would take half a core.
+        if alive.len() < replicas {
+            find(parent, program, &mut alive, looked);
+        }
         alive.iter_mut().filter(|process| !is_dying(process.pid)).for_each(|process| process.last_alive = looked);
         let mut polled: Vec<PollFd<'_>> =
             alive.iter().map(|process| PollFd::new(&process.descriptor, PollFlags::IN)).collect();
