@@ -69,7 +69,8 @@ fn a_stranger_behind_trusted_routes_does_not_get_the_port_that_the_owner_does_no
         vec![with_prefix(without_hostnames("infra", 1), "/a"), with_prefix(without_hostnames("shop", 1), "/b")],
         vec![with_prefix(route("infra", 1, "*.x.io"), "/a")],
     ] {
-        let mut engine = start(&[&shared[..], &trusted].concat());
+        let mut engine = start(&shared);
+        step(&mut engine, puts(&trusted));
         step(&mut engine, puts(&[without_hostnames("thief", 9)]));
         assert_eq!(matched(&engine, "/a").as_deref(), Some("infra/r"), "{trusted:?}");
         assert_eq!(matched(&engine, "/"), None, "{trusted:?}");
