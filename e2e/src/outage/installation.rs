@@ -154,6 +154,9 @@ impl Installation {
             installation.create_ingress(name, name)?;
         }
         installation.settle().with_context(|| installation.release.logs())?;
+        // kube-proxy rejects connections until it has seen a ready endpoint.
+        let service = (installation.service, 80).into();
+        installation.wait("the Service accepts connections", || installation.call(Connection::open_at(service)))?;
         Ok(Some(installation))
     }
 

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use http::Method;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
@@ -175,7 +175,10 @@ impl Traffic {
     pub fn wait_completed(&self, more: u32) -> Result<()> {
         let wanted = self.completed() + more as usize;
         let limit = 20 * self.run.plan.limit + Duration::from_secs(1) * more / self.run.plan.per_second;
-        testkit::until(limit, "requests complete", || Ok(self.completed() >= wanted))
+        testkit::until(limit, "requests complete", || {
+            ensure!(!self.thread.as_ref().is_some_and(JoinHandle::is_finished), "the traffic failed to start");
+            Ok(self.completed() >= wanted)
+        })
     }
 
     /// Stops sending, waits for requests in flight and returns the report.
