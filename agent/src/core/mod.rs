@@ -79,7 +79,10 @@ impl AgentCore {
                 self.dropped_during_reload |= self.config.is_loading() && matches!(result, Err(CallError::Gone));
                 self.config.reloaded(result, timings, out);
             }
-            Input::ReadBack { result, took_us } => self.config.read_back(result, took_us, out),
+            Input::ReadBack { result, took_us } => {
+                self.dropped_during_reload |= self.config.is_loading() && matches!(result, Err(CallError::Gone));
+                self.config.read_back(result, took_us, out);
+            }
             Input::Checked { dead } => self.config.checked(&dead, out),
             // The lanes use separate connections, which can close in either order.
             Input::MembersUpdated(Err(CallError::Gone)) | Input::MemberSetsPut(Err(CallError::Gone)) => {

@@ -221,17 +221,32 @@ fn a_crash_during_a_reload_is_not_blamed_on_a_member_set() {
     let reload = || Input::Reloaded { result: Err(CallError::Gone), timings: Timings::default() };
     let members = || Input::MembersUpdated(Err(CallError::Gone));
     // The connections can report the crash in any order.
-    assert_no_member_set_is_blamed(&|| vec![Input::Down]);
-    assert_no_member_set_is_blamed(&|| vec![members(), reload(), Input::Down]);
-    assert_no_member_set_is_blamed(&|| vec![reload(), members(), Input::Down]);
-    assert_no_member_set_is_blamed(&|| vec![reload(), Input::Down]);
+    assert_no_member_set_is_blamed(&|_| vec![Input::Down]);
+    assert_no_member_set_is_blamed(&|_| vec![members(), reload(), Input::Down]);
+    assert_no_member_set_is_blamed(&|_| vec![reload(), members(), Input::Down]);
+    assert_no_member_set_is_blamed(&|_| vec![reload(), Input::Down]);
 }
 
-fn assert_no_member_set_is_blamed(ends: &dyn Fn() -> Vec<Input>) {
+#[test]
+fn a_crash_between_a_reload_and_its_read_back_is_not_blamed_on_a_member_set() {
+    let loaded = |root| {
+        let response = proxy_api::admin::ReloadResponse { root, changed: 1, not_live: Vec::new() };
+        Input::Reloaded { result: Ok(response), timings: Timings::default() }
+    };
+    let read_back = || Input::ReadBack { result: Err(CallError::Gone), took_us: 0 };
+    let members = || Input::MembersUpdated(Err(CallError::Gone));
+    assert_no_member_set_is_blamed(&|root| vec![loaded(root), Input::Down]);
+    assert_no_member_set_is_blamed(&|root| vec![loaded(root), members(), read_back(), Input::Down]);
+    assert_no_member_set_is_blamed(&|root| vec![loaded(root), read_back(), members(), Input::Down]);
+}
+
+/// `ends` gets the root that is being loaded, and returns the inputs that end in a crash.
+fn assert_no_member_set_is_blamed(ends: &dyn Fn(Digest) -> Vec<Input>) {
     let mut model = Model::new();
     let mut desired = Desired::new();
     resource(&mut desired, "a", "1", &[]);
     let transfer = model.transfer_to(&desired, (1, 1));
+    let root = transfer.root;
     // scalwsd crashes twice with both calls in flight.
     let set = MemberSet::new("ns/svc:80/tcp", vec!["10.0.0.1:80".into()]);
     let change = MembersChange::Full(vec!["10.0.0.1:80".into()]);
@@ -240,7 +255,7 @@ fn assert_no_member_set_is_blamed(ends: &dyn Fn() -> Vec<Input>) {
     reported.extend(model.core.step(Input::Members(change)));
     for start in ["x", "y", "z"] {
         assert!(reported.iter().any(|effect| matches!(effect, Effect::Reload { .. })), "{start}: {reported:?}");
-        reported = ends().into_iter().flat_map(|end| model.core.step(end)).collect();
+        reported = ends(root).into_iter().flat_map(|end| model.core.step(end)).collect();
         let response = proxy_api::admin::ConfigResponse { start: start.to_owned(), ..model.scalwsd.config() };
         reported.extend(model.core.step(Input::Up(response)));
         if reported.iter().any(|effect| matches!(effect, Effect::Check { .. })) {

@@ -297,9 +297,9 @@ impl ConfigLane {
         self.advance(out);
     }
 
-    /// Returns whether a reload is in progress and could be the cause of a crash.
+    /// Returns whether a reload or its read-back is in progress, and could be the cause of a crash.
     pub(super) fn is_loading(&self) -> bool {
-        matches!(self.phase, Phase::Reloading | Phase::Repairing)
+        matches!(self.phase, Phase::Reloading | Phase::ReadingBack | Phase::Repairing)
     }
 
     pub(super) fn down(&mut self) {
