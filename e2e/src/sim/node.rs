@@ -373,6 +373,12 @@ impl Node {
     }
 
     fn call(&mut self, now: u64, effect: Effect, rng: &mut Rng, readings: &mut Readings) {
+        // Until the agent notices a crash, its calls go to the old connection and get no response.
+        let is_local =
+            matches!(effect, Effect::Check { .. } | Effect::Compact(_) | Effect::Report(_) | Effect::Fatal(_));
+        if !is_local && self.completions.iter().any(|(_, input)| matches!(input, Input::Down)) {
+            return;
+        }
         let soon = now + rng.below(5);
         let completion = match effect {
             Effect::Reload { journal, commit } => {

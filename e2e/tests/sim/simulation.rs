@@ -59,6 +59,10 @@ fn agents_converge_and_never_roll_back_under_random_faults() {
     let (did, failed) = run_all(seeds);
     assert!(failed.is_empty(), "{}\nrun one again: SIM_SEED=N cargo xtask test simulation::", failed.join("\n"));
     println!("{count} seeds: {:?}", did.counts());
+    // One seed is replayed for its failure, and may exercise little.
+    if count == 1 {
+        return;
+    }
     assert!(did.messages > 100 * count, "so few messages prove nothing: {did:?}");
     assert!(did.compactions >= count, "too few compactions: {did:?}");
     // A few seeds need not cover every case.
