@@ -182,9 +182,21 @@ async fn exchange(case: &Case, fixture: &Fixture) -> Option<(u16, Vec<u8>)> {
         tokio::spawn(connection);
         let mut request = Request::builder().method(case.method).uri("http://a.example/").body(()).unwrap();
         *request.headers_mut() = case.request.http2_headers();
-        let (response, body) = sender.send_request(request, false).unwrap();
-        case.request.send_http2(body, started).await.ok()?;
-        let response = response.await.ok()?;
+        let (mut response, body) = sender.send_request(request, false).unwrap();
+        // A request that the proxy rejects can end before the gauge shows it.
+        let mut early = None;
+        let arrived = async {
+            tokio::select! {
+                () = started => {}
+                result = &mut response => early = Some(result),
+            }
+        };
+        case.request.send_http2(body, arrived).await.ok()?;
+        if let Some(e) = &early {}
+        let response = match early {
+            Some(result) => result.ok()?,
+            None => response.await.ok()?,
+        };
         case.client_has_head.notify_one();
         return Some((response.status().as_u16(), read_http2(response.into_body()).await.ok()?));
     }
