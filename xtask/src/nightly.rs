@@ -13,7 +13,9 @@ use crate::{cluster, fuzz, mutants};
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Job {
-    /// The tests of each crate, with many more generated cases
+    /// The tests of `translate`, with many more generated cases
+    Translate,
+    /// The same for the other crates
     Crates,
     /// All seeds of the simulation, and the full model check
     Sim,
@@ -51,6 +53,7 @@ impl Job {
             "e2e/cluster" if test.matches(&["soak::memory"]) => Job::Memory,
             "e2e/cluster" if test.is_in_module("soak") => Job::Soak,
             "e2e/cluster" => Job::Cluster,
+            binary if binary.starts_with("translate/") => Job::Translate,
             _ => Job::Crates,
         }
     }

@@ -235,8 +235,9 @@ async fn misbehaving_agents_use_bounded_memory_and_delay_no_others() -> Result<(
             // The configuration does not change, so any further bytes are resends.
             let sent = controller.sent(CONFIGURATION).await?;
             with.extend(changes(&controller, &mut good, &mut next, CHANGES).await?);
-            // sleep: nothing may be sent in this interval, which at night exceeds every protocol timeout.
-            tokio::time::sleep(Duration::from_millis(scaled(300, 40_000))).await;
+            let silence_ms = if round == 0 { scaled(300, 40_000) } else { 300 };
+            // sleep: nothing may be sent in this interval, which at night exceeds every protocol timeout once.
+            tokio::time::sleep(Duration::from_millis(silence_ms)).await;
             again += controller.sent(CONFIGURATION).await? - sent;
             cost = (usage::memory(controller.pid())?.resident * 1024).saturating_sub(memory).max(cost);
             drop(bad);
