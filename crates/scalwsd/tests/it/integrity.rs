@@ -192,7 +192,6 @@ async fn exchange(case: &Case, fixture: &Fixture) -> Option<(u16, Vec<u8>)> {
             }
         };
         case.request.send_http2(body, arrived).await.ok()?;
-        if let Some(e) = &early {}
         let response = match early {
             Some(result) => result.ok()?,
             None => response.await.ok()?,
