@@ -12,11 +12,12 @@ pub(crate) const QUARANTINED: &str = "the object is quarantined because the cont
 pub(crate) const WHOLE_SPEC: &str = "spec";
 
 /// The annotations, without their prefix, that select a class, decide what is claimed or protect a whole host.
-const CLAIM_ANNOTATIONS: [&str; 9] = [
+const CLAIM_ANNOTATIONS: [&str; 10] = [
     "ingress.class",
     "canary",
     "server-alias",
     "from-to-www-redirect",
+    "app-root",
     "use-regex",
     "rewrite-target",
     "ssl-passthrough",

@@ -6,7 +6,7 @@ use translate::{Change, Engine};
 use super::{HOST, deletes, gateway, ingress, listener, puts, route, start, step, with};
 use crate::support::gateway_api::manifest;
 use crate::support::proxy::{Proxy, Request};
-use crate::support::{object, shared_hosts};
+use crate::support::{object, prefixed, shared_hosts};
 
 /// Returns the object whose route matches a plain HTTP request for [`HOST`], as `namespace/name`.
 fn matched(engine: &Engine, path: &str) -> Option<String> {
@@ -85,4 +85,15 @@ fn a_quarantined_route_keeps_its_paths_and_takes_no_others() {
     step(&mut engine, vec![Change::Put(object(admin).stand_in().unwrap().into())]);
     assert_eq!(matched(&engine, "/admin").as_deref(), Some("shop/r"));
     assert_eq!(matched(&engine, "/other").as_deref(), Some("shop/rest"));
+}
+
+#[test]
+fn a_quarantined_ingress_keeps_the_root_that_it_redirected() {
+    let mut redirecting =
+        with(ingress("shop", 1, &[HOST]), &["metadata", "annotations"], prefixed(&json!({"app-root": "/app"})));
+    redirecting["spec"]["rules"][0]["http"]["paths"][0]["path"] = json!("/app");
+    let mut engine = start(&[redirecting.clone(), ingress("shop", 2, &[HOST])]);
+    assert_eq!(matched(&engine, "/").as_deref(), Some("shop/i1"));
+    step(&mut engine, vec![Change::Put(object(redirecting).stand_in().unwrap().into())]);
+    assert_eq!(matched(&engine, "/").as_deref(), Some("shop/i1"));
 }
