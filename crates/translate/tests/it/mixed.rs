@@ -340,6 +340,33 @@ fn the_engine_matches_the_full_translation() {
     assert!(in_own_fleets > 100, "only {in_own_fleets} fragments were in the fleets of Gateways");
 }
 
+/// Returns the response to each request. A name is also delegated if its owner has a listener for it on another port
+/// (`docs/reference/tenancy.md#grants`), which the proxy cannot tell.
+fn baseline(engine: &Engine, cluster: &Cluster) -> Vec<(Request<'static>, Response)> {
+    let covers = |hostname: &str, name: &str| {
+        hostname == name || hostname.starts_with('*') && name.ends_with(hostname.trim_start_matches('*'))
+    };
+    let rows = engine.hosts();
+    let is_delegated = |name: &str| {
+        let owned = rows.iter().filter_map(|row| Some((row.host.as_ref()?.as_str(), row.owner.as_deref().ok()?)));
+        let nearest = owned.filter(|(host, _)| covers(host, name)).max_by_key(|(host, _)| host.trim_matches('*').len());
+        let Some((_, owner)) = nearest else { return false };
+        let parents = cluster.of_kinds(&["Gateway", "ListenerSet"]);
+        let own = parents.iter().filter(|parent| parent["metadata"]["namespace"] == owner);
+        own.flat_map(|parent| parent["spec"]["listeners"].as_array().unwrap()).any(|listener| {
+            let admits_others = listener["allowedRoutes"]["namespaces"]["from"] != "Same";
+            admits_others && listener["hostname"].as_str().is_some_and(|hostname| covers(hostname, name))
+        })
+    };
+    let proxy = Proxy::new(&engine.translation());
+    let respond = |request: Request<'static>| {
+        let mut response = proxy.send(request);
+        response.is_delegated |= is_delegated(request.host);
+        (request, response)
+    };
+    requests(&REQUEST_PATHS).map(respond).collect()
+}
+
 /// Returns how a response breaks the guarantee, given the response before the cluster was disturbed.
 fn violation(before: &Response, after: &Response, shares_hosts: bool) -> Option<&'static str> {
     let Outcome::Forwarded(to) = &after.outcome else { return None };
@@ -393,7 +420,7 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
         let mut engine = Engine::new(Settings::local(80, 443));
         engine.apply(cluster.changes());
         let proxy = Proxy::new(&engine.translation());
-        let before: Vec<_> = requests(&REQUEST_PATHS).map(|request| (request, proxy.send(request))).collect();
+        let before = baseline(&engine, &cluster);
         let of_routes =
             before.iter().filter(|(_, one)| one.route.as_ref().is_some_and(|(source, _)| source.kind == "HTTPRoute"));
         denied += of_routes.clone().filter(|(_, one)| one.outcome == Outcome::Denied).count();
@@ -466,7 +493,10 @@ fn editing_old_objects_seen_or_unseen_never_admits_or_diverts_a_request() {
             let ports = [ListenerName::tcp(9000), ListenerName::udp(9000)].map(|port| (proxy.connect(port), false));
             requests(&REQUEST_PATHS).map(|request| (proxy.send(request), shares_hosts)).chain(ports).collect::<Vec<_>>()
         };
-        let before = responses(&engine);
+        let mut before = responses(&engine);
+        for ((response, _), (_, delegated)) in before.iter_mut().zip(baseline(&engine, &cluster)) {
+            *response = delegated;
+        }
         for _ in 0..5 {
             let kind = *rng.pick(&["Ingress", "Route", "Route", "Gateway", "ListenerSet"]);
             let edit = cluster.put(cluster.generate(&mut rng, kind, INTRUDER, "old", 0));
