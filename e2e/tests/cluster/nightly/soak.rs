@@ -296,8 +296,9 @@ async fn memory_is_flat_without_restarts() -> Result<()> {
     let traffic = Traffic::start(Plan { per_second: 80, kept: 4, max_in_flight: 4, ..Plan::of(targets) })?;
     let fixture = ShopFixture { shop, up, traffic };
 
-    // Fill the controller's histories, which hold 4,096 changes. At the steady rate they would grow for 17 minutes.
-    let (began, warm_up) = (Instant::now(), if u64::from(seconds) >= SETTLED { 4_200 } else { 1 });
+    // Fill the controller's histories. They hold 4,096 changes in ring buffers of twice that size, and at the steady
+    // rate would grow for 34 minutes.
+    let (began, warm_up) = (Instant::now(), if u64::from(seconds) >= SETTLED { 8_400 } else { 1 });
     for round in 1..=warm_up {
         run_round(&fixture, &web, round).await?;
     }
