@@ -71,11 +71,14 @@ pub async fn until_async(timeout: Duration, what: &str, mut condition: impl Asyn
 pub async fn within<T>(timeout: Duration, future: impl Future<Output = T>) -> Option<T> {
     let mut deadline = Deadline::after(timeout);
     let mut future = pin!(future);
-    while !deadline.has_passed() {
+    loop {
         let step = deadline.remaining.clamp(Duration::from_millis(1), Duration::from_millis(100));
         if let Ok(output) = tokio::time::timeout(step, &mut future).await {
             return Some(output);
         }
+        // Checked last, because it reads a file, and tests wait for single bytes with this function.
+        if deadline.has_passed() {
+            return None;
+        }
     }
-    None
 }
