@@ -213,4 +213,18 @@ mod tests {
             assert!(of_first.abs_diff(decoded.rows.len() - of_first) <= 2, "{limit}");
         }
     }
+
+    #[test]
+    fn the_oldest_released_rows_are_removed_above_the_limit() {
+        let id = |number: u32| RowId([&number.to_be_bytes()[..], &[0; ID_BYTES - 4]].concat().try_into().unwrap());
+        let mut table = table(&[(255, Some("claimed"))]);
+        let last = u32::try_from(RELEASED_MAX).unwrap();
+        for number in 0..=last {
+            table.update(id(number), Some("a"), 0);
+            table.update(id(number), None, number);
+        }
+        table.expire(last);
+        assert_eq!(table.rows.len(), 1 + RELEASED_MAX);
+        assert_eq!(table.get(id(0)), None);
+    }
 }
