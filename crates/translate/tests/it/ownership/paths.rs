@@ -61,7 +61,7 @@ fn a_wildcard_listener_isolates_the_routes_of_a_wider_listener() {
 }
 
 #[test]
-fn a_stranger_behind_trusted_routes_does_not_get_the_port_that_the_owner_does_not_serve() {
+fn a_namespace_behind_trusted_routes_does_not_get_the_port_that_the_owner_does_not_serve() {
     let https = json!([{"name": "l", "port": 443, "protocol": "HTTPS", "hostname": HOST}]);
     let set = json!({"parentRef": {"namespace": "infra", "name": "g"}, "listeners": https});
     let shared = [gateway("infra", 0, Some("*.io")), manifest("ListenerSet", "shop", "s", 5, set)];
