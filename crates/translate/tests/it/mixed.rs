@@ -340,8 +340,8 @@ fn the_engine_matches_the_full_translation() {
     assert!(in_own_fleets > 100, "only {in_own_fleets} fragments were in the fleets of Gateways");
 }
 
-/// Returns the response to each request. A name is also delegated if its owner has a listener for it on another port
-/// (`docs/reference/tenancy.md#grants`), which the proxy cannot tell.
+/// Returns the response to each request. The routes of a name are also delegated if its owner has a listener for it on
+/// any port (`docs/reference/tenancy.md#grants`), which the proxy cannot tell. Those of an Ingress never are.
 fn baseline(engine: &Engine, cluster: &Cluster) -> Vec<(Request<'static>, Response)> {
     let covers = |hostname: &str, name: &str| {
         hostname == name || hostname.starts_with('*') && name.ends_with(hostname.trim_start_matches('*'))
@@ -361,7 +361,9 @@ fn baseline(engine: &Engine, cluster: &Cluster) -> Vec<(Request<'static>, Respon
     let proxy = Proxy::new(&engine.translation());
     let respond = |request: Request<'static>| {
         let mut response = proxy.send(request);
-        response.is_delegated |= is_delegated(request.host);
+        if response.route.as_ref().is_some_and(|(source, _)| source.kind != "Ingress") {
+            response.is_delegated |= is_delegated(request.host);
+        }
         (request, response)
     };
     requests(&REQUEST_PATHS).map(respond).collect()
