@@ -60,7 +60,7 @@ fn agents_converge_and_never_roll_back_under_random_faults() {
     assert!(failed.is_empty(), "{}\nrun one again: SIM_SEED=N cargo xtask test simulation::", failed.join("\n"));
     println!("{count} seeds: {:?}", did.counts());
     // One seed is replayed for its failure, and may exercise little.
-    if count == 1 {
+    if number("SIM_SEED").is_some() {
         return;
     }
     assert!(did.messages > 100 * count, "so few messages prove nothing: {did:?}");
