@@ -241,7 +241,7 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
 
 /// Replaces the oldest of 20 routes and one endpoint of `web`. Returns the new route's host and certificate.
 ///
-/// Names, keys and addresses never repeat, so state that outlives its object shows up as growth.
+/// Object names and keys never repeat, so state that outlives its object shows up as growth. Hosts do repeat.
 fn churn(shop: &Shop, web: &str, round: u32) -> Result<(String, String)> {
     let name = format!("soak-{round}");
     // The owner table remembers up to 65,536 released hosts for a day, so the warm-up uses every host once.
@@ -298,7 +298,8 @@ async fn memory_is_flat_without_restarts() -> Result<()> {
 
     // Fill the controller's histories. They hold 4,096 changes in ring buffers of twice that size, and at the steady
     // rate would grow for 34 minutes.
-    let (began, warm_up) = (Instant::now(), if u64::from(seconds) >= SETTLED { 8_400 } else { 1 });
+    let warm_up = if u64::from(seconds) >= SETTLED { 8_400 } else { 1 };
+    let began = Instant::now();
     for round in 1..=warm_up {
         run_round(&fixture, &web, round).await?;
     }
