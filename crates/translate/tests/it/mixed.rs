@@ -361,7 +361,7 @@ fn baseline(engine: &Engine, cluster: &Cluster) -> Vec<(Request<'static>, Respon
     let proxy = Proxy::new(&engine.translation());
     let respond = |request: Request<'static>| {
         let mut response = proxy.send(request);
-        if response.route.as_ref().is_some_and(|(source, _)| source.kind != "Ingress") {
+        if response.route.as_ref().is_none_or(|(source, _)| source.kind != "Ingress") {
             response.is_delegated |= is_delegated(request.host);
         }
         (request, response)
