@@ -191,7 +191,7 @@ fn upstream_header(reply: &Reply, name: &str) -> Result<String> {
 #[test]
 fn a_user_logs_in_and_out_through_oauth2_proxy() -> Result<()> {
     let Some(program) = built("oauth2-proxy") else {
-        testkit::not_run("a real login", "missing: oauth2-proxy; `cargo xtask nightly tests oauth2_proxy` builds it");
+        testkit::not_run("a real login", "missing: oauth2-proxy; `cargo xtask nightly cluster oauth2_proxy` builds it");
         return Ok(());
     };
     let Some(network) = Network::new(true) else {

@@ -28,7 +28,7 @@ const EXPECTED: [&str; 8] = [
 #[test]
 fn otelcol_receives_the_spans_of_controller_and_proxy_over_mutual_tls() -> Result<()> {
     let Some(otelcol) = built("otelcol") else {
-        testkit::not_run("a real collector", "missing: otelcol; `cargo xtask nightly tests otelcol` builds it");
+        testkit::not_run("a real collector", "missing: otelcol; `cargo xtask nightly cluster otelcol` builds it");
         return Ok(());
     };
     let (runtime, files) = (Runtime::new()?, Certificates::new()?);

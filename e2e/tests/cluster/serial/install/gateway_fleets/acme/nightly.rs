@@ -52,7 +52,7 @@ fn obtain_certificates(acme: &Acme) -> Result<()> {
 fn cert_manager_solves_challenges_with_an_ingress_and_an_http_route_and_we_skip_its_hosts() -> Result<()> {
     let files = ["cert-manager", "acmesolver", "cert-manager-crds"].map(built);
     let [Some(controller), Some(solver), Some(crds)] = files else {
-        testkit::not_run(WHAT, "missing: cert-manager; `cargo xtask nightly tests cert_manager` builds it");
+        testkit::not_run(WHAT, "missing: cert-manager; `cargo xtask nightly serial cert_manager` builds it");
         return Ok(());
     };
     let Some(fixture) = Fixture::start(WHAT, Vec::new(), 1, &["shop"])? else { return Ok(()) };
