@@ -16,6 +16,4 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 : "${ANYIP:=198.51.100.0/24 2001:db8::/64}" # any process may bind these: load balancer addresses, fake endpoints
 : "${APISERVER_ARGS:=}" "${KCM_ARGS:=}"
 : "${LIFELINE:=0}"                   # 1: stop the cluster when the stdin of up.sh closes
-# Fewer garbage collections save the API server and kubectl about 30% of their CPU time, for 35% more memory.
-export GOGC=${GOGC:-400}
 node_ip() { echo "$NODE_NET.$((9 + $1))"; }
