@@ -58,6 +58,16 @@ impl Job {
         }
     }
 
+    /// Returns the cargo flag that selects the test binaries of this job.
+    fn test_targets(self) -> &'static str {
+        match self {
+            Job::Sim => "--test=sim",
+            Job::Process => "--test=process",
+            Job::Cluster | Job::Failover | Job::Serial | Job::FaultPairs | Job::Soak | Job::Memory => "--test=cluster",
+            _ => "--tests",
+        }
+    }
+
     fn run(self, filter: &[String]) -> Result<()> {
         match self {
             Job::Mutants => mutants::run(filter),
@@ -92,8 +102,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 fn tests(job: Job, filter: &[String]) -> Result<()> {
     // At full size, run time outweighs build time.
-    let mut tests =
-        discovery::list(cargo(["build", "--workspace", "--bins", "--tests", "--config=profile.dev.opt-level=1"]))?;
+    let build = cargo(["build", "--workspace", "--bins", job.test_targets(), "--config=profile.dev.opt-level=1"]);
+    let mut tests = discovery::list(build)?;
     tests.retain(|test| Job::of(test) == job && test.matches(filter));
     if tests.iter().any(|test| test.binary == "e2e/cluster") {
         cluster::build_for_tests()?;
