@@ -25,10 +25,13 @@ use crate::stats::{Samples, millis, ms};
 /// The time that one point of the plot covers.
 const WINDOW: Duration = Duration::from_millis(250);
 
-/// All routes are in one namespace, which needs more than the default budget.
+/// All routes are in one namespace, which needs more than the default budget. The listeners replace the ports on the
+/// controllers' command line.
 const FLEET: &str = "
 {apiVersion: scalws.io/v1alpha1, kind: ProxyFleet, metadata: {name: default, namespace: scalws},
- spec: {workload: {kind: Deployment, name: proxies}, settings: {tenancy: {budget: {namespaceBytes: 536870912}}}}}
+ spec: {workload: {kind: Deployment, name: proxies},
+        listeners: [{name: http, port: 8088, protocol: HTTP}, {name: https, port: 8443, protocol: HTTPS}],
+        settings: {tenancy: {budget: {namespaceBytes: 536870912}}}}}
 ";
 
 #[derive(Args)]
