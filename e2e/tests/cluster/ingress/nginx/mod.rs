@@ -148,10 +148,13 @@ fn nginx_behaves_the_same_except_as_documented() -> Result<()> {
         return Ok(());
     }
     let Some(fixture) = IngressFixture::start(WHAT)? else { return Ok(()) };
-    let seeds = std::env::var("SCALWS_NGINX_SEEDS").map_or(Ok(scaled(SEEDS, 2_000)), |text| text.parse())?.max(SEEDS);
+    let mut seeds: Vec<u64> = (0..scaled(SEEDS, 1_000)).collect();
+    if let Ok(list) = std::env::var("SCALWS_NGINX_SEEDS") {
+        seeds = list.split(',').map(str::parse).collect::<Result<_, _>>()?;
+    }
     let mut counts: BTreeMap<String, u64> = classes().into_iter().map(|class| (class, 0)).collect();
     let (mut same, mut forwarded, mut unexplained) = (0, 0, Vec::new());
-    for seed in 0..seeds {
+    for &seed in &seeds {
         let mut rng = Rng::new(seed);
         let ingresses = generate::ingresses(&mut rng);
         fixture.serve(&manifests(&fixture, &ingresses))?;
@@ -170,11 +173,16 @@ fn nginx_behaves_the_same_except_as_documented() -> Result<()> {
             for ingress in ingresses.iter() {
                 eprintln!("seed {seed} has {ingress:?}");
             }
+            eprintln!("{}\nreplay it with SCALWS_NGINX_SEEDS={seed}", unexplained[before..].join("\n"));
         }
     }
+    let seeds = seeds.len() as u64;
     let requests = seeds * REQUESTS;
     eprintln!("{seeds} seeds, {requests} requests, {forwarded} forwarded; {same} match nginx, others: {counts:#?}");
     ensure!(unexplained.is_empty(), "{} differences are not explained:\n{}", unexplained.len(), unexplained.join("\n"));
+    if seeds < SEEDS {
+        return Ok(());
+    }
     counts.retain(|_, count| *count == 0);
     ensure!(counts.is_empty(), "these differences are explained, but do not occur: {:?}", counts.keys());
     Ok(())

@@ -51,11 +51,11 @@ pub(super) const SPELLINGS: [(&str, Explains); 7] = [
     }),
     ("EmptySegmentInGroups", |Path { written: path, .. }, theirs, ours| {
         let merged = |text: &str| {
-            let mut characters: Vec<char> = text.replace("?from=/", "?from=").chars().collect();
+            let mut characters: Vec<char> = decoded(text).chars().collect();
             characters.dedup_by(|one, other| (*one, *other) == ('/', '/'));
-            characters.into_iter().collect()
+            String::from_iter(characters).replace("?from=/", "?from=")
         };
-        path.contains("//")
+        (path.contains("//") || path.contains("%2F"))
             && is_rewritten(path, theirs)
             && changed(theirs, FILLED, merged) == changed(ours, FILLED, merged)
     }),

@@ -196,8 +196,9 @@ impl Host<'_> {
         for one in all {
             let is_split = !one.exact && !one.is_expression() && one.path != "/";
             let has_exact = all.iter().any(|other| other.exact && other.path == one.path);
+            let has_path_type = !one.is_expression() || !one.path.contains(['.', '(', '[']);
             match one.path.strip_suffix('/') {
-                _ if one.exact && self.has(ExactBesidePrefix) => {
+                _ if one.exact && has_path_type && self.has(ExactBesidePrefix) => {
                     parts.extend([(one.path, "$", 0, one), (one.path, "", 2, one)])
                 }
                 Some(bare) if is_split && self.has(NoSlashRedirect) => {
