@@ -15,7 +15,7 @@ const HOSTS: [&str; 9] = ["h.x.io", "h.x.io", "h.x.io", "h.x.io", "g.x.io", "www
 /// The names of aliases and in `spec.tls`.
 const NAMES: [&str; 4] = ["g.x.io", "alias.x.io", "*.x.io", "alias.y.io"];
 const PATHS: [&str; 9] = ["/", "/", "/p", "/p", "/p/", "/P", "/p/q", "/p/q/r", "/.well-known"];
-const REGEXES: [&str; 4] = ["/(.*)", "/p/.*", "/p/[a-z]+/r", "/p[0-9]"];
+const REGEXES: [&str; 5] = ["/(.*)", "/p/.*", "/p/[a-z]+/r", "/p[0-9]", "/p.q"];
 
 const REQUEST_HOSTS: [&str; 7] =
     ["h.x.io", "g.x.io", "www.h.x.io", "alias.x.io", "other.x.io", "alias.y.io", "unknown.io"];

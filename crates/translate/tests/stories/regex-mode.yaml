@@ -36,6 +36,24 @@ stories:
           - regex (?i)/p -> demo/b:80
           - regex (?i)/ -> demo/b:80
       findings: [Ingress/demo/a Note RegexMode, Ingress/demo/late Note RegexMode, "Ingress/demo/late Warning PathConflict: ... demo/a"]
+  An exact regex with dots keeps its own path beside an older prefix, and the prefix keeps the paths below:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io /v1.0 Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {use-regex: "true", allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /v1.0 Exact b:80, g.x.io /v1.0 Exact b:80]}
+    - {name: demo/c, created: 3, annotations: {use-regex: "true"}, rules: [g.x.io /v1.0 Prefix a:80]}
+    expect:
+      hosts:
+        g.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/v1\.0$ -> demo/b:80', "regex (?i)/v1.0 -> demo/a:80", "regex (?i)/v1.0 -> demo/b:80"]}
+        h.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/v1\.0$ -> demo/b:80', 'regex (?i)/v1\.0 -> demo/a:80', "regex (?i)/v1.0 -> demo/b:80"]}
+      findings: [Ingress/demo/a Note RegexMode]
+  Other regexes have no path type, so the older of two equal ones wins:
+    ingresses:
+    - {name: demo/a, created: 1, annotations: {use-regex: "true"}, rules: [h.x.io /v1.* Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: [h.x.io /v1.* Exact b:80]}
+    expect:
+      hosts:
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/v1.* -> demo/a:80", "regex (?i)/v1.* -> demo/b:80"]}
+      findings: ["Ingress/demo/b Warning PathConflict: ... demo/a"]
   Unsupported lookaround rejects the Ingress, and its literal prefix takes the rank of the whole regex:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80, h.x.io /app/api Prefix a:80]}

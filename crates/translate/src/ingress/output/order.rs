@@ -5,7 +5,7 @@ use config::{Match, OrderKey, PathMatch};
 
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
-use crate::ingress::regex::{Expression, literal_prefix, looks_like_regex, pcre};
+use crate::ingress::regex::{Expression, escape_dots, literal_prefix, looks_like_regex, pcre};
 use crate::model::Claimant;
 
 /// The maximum length of the prefix that replaces an oversized path.
@@ -156,7 +156,7 @@ fn of_text(route: &Route, at: RankContext<'_>) -> Vec<Ranked> {
     let text = format!("(?i){}", pcre::literal(&route.path));
     let path = config::decoded(&route.path);
     if route.kind == PathKind::Exact {
-        return exact(text, &path, at);
+        return exact(text, |tie_break| rank(&path, tie_break, at));
     }
     // A trailing slash must not rank a path above the older one that it lost to.
     if route.written().ends_with('/') && path != b"/" && route.fault().is_none() && !at.shadowed {
@@ -169,10 +169,10 @@ fn of_text(route: &Route, at: RankContext<'_>) -> Vec<Ranked> {
 }
 
 /// In regex mode an exact path also matches longer paths, but there it ranks below an equal prefix.
-fn exact(text: String, path: &[u8], at: RankContext<'_>) -> Vec<Ranked> {
+fn exact(text: String, rank: impl Fn(TieBreak) -> Vec<u32>) -> Vec<Ranked> {
     vec![
-        (PathMatch::Regex(format!("{text}$")), rank(path, TieBreak::Exact, at)),
-        (PathMatch::Regex(text), rank(path, TieBreak::Widened, at)),
+        (PathMatch::Regex(format!("{}$", escape_dots(&text))), rank(TieBreak::Exact)),
+        (PathMatch::Regex(text), rank(TieBreak::Widened)),
     ]
 }
 
@@ -180,14 +180,17 @@ fn of_expression(route: &Route, expression: &Expression, at: RankContext<'_>) ->
     // A non-owner Ingress must not outrank the owner by padding its expression.
     let prefix = config::decoded(&expression.literal_prefix);
     let path = if at.non_owner { &prefix[..] } else { route.path.as_bytes() };
-    match (&expression.text, at.regex_mode) {
-        (Ok(text), true) if route.kind == PathKind::Exact => exact(text.clone(), path, at),
-        (Ok(text), true) => {
-            let mut rank = rank(path, TieBreak::Prefix, at);
-            // Among non-owner expressions with the same literal prefix, the longer one still wins.
-            rank.extend(at.non_owner.then(|| number(route.path.len())));
-            vec![(PathMatch::Regex(text.clone()), rank)]
+    let is_exact = route.kind == PathKind::Exact;
+    let rank = |tie_break| {
+        if !at.non_owner || (is_exact && expression.is_plain) {
+            return rank(path, tie_break, at);
         }
+        // Among non-owner expressions with the same literal prefix, the longer one still wins.
+        [rank(path, TieBreak::Prefix, at), vec![number(route.path.len()), tie_break as u32]].concat()
+    };
+    match (&expression.text, at.regex_mode) {
+        (Ok(text), true) if is_exact => exact(text.clone(), rank),
+        (Ok(text), true) => vec![(PathMatch::Regex(text.clone()), rank(TieBreak::Prefix))],
         _ => vec![placeholder(&route.path, &expression.literal_prefix, TieBreak::Placeholder, at)],
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn domains(
             let is_regex = routing.canary.is_none() && routing.is_regex(written);
             let expression = is_regex.then(|| Arc::new(expressions.read(written)));
             let (kind, text, fault) = match &expression {
-                Some(one) if one.is_plain && path.path_type == "Exact" => (PathKind::Exact, written.into(), None),
+                Some(one) if one.has_path_type && path.path_type == "Exact" => (PathKind::Exact, written.into(), None),
                 Some(_) => (PathKind::Prefix, written.into(), None),
                 None => read_path(written, &path.path_type),
             };

@@ -21,6 +21,8 @@ pub(crate) struct Expression {
     pub(crate) literal_prefix: String,
     /// Whether the expression is only literal text.
     pub(crate) is_plain: bool,
+    /// Whether the expression is only literal text and dots, such as `/v1.0`, so that `pathType` applies to it.
+    pub(crate) has_path_type: bool,
     /// The memory of the compiled expression; 0 if it is plain or invalid.
     pub(crate) bytes: usize,
 }
@@ -55,19 +57,31 @@ impl Expressions {
         let too_long = written.len() > MATCH_TEXT_BYTES_MAX;
         let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::convert(written) });
         let literal_prefix = literal_prefix(&text);
-        let is_plain = literal_prefix.len() < PREFIX_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
+        let has_path_type = is_plain(&escape_dots(&text));
+        let is_plain = is_plain(&text);
         match if is_plain { Ok(0) } else { self.0.compile(Anchoring::Path, &text).map(|pattern| pattern.bytes()) } {
-            Ok(bytes) => Expression { text: Ok(text), literal_prefix, is_plain, bytes },
+            Ok(bytes) => Expression { text: Ok(text), literal_prefix, is_plain, has_path_type, bytes },
             Err(why) => Expression {
                 // Users would not recognize the converted expression.
                 text: Err(if why.contains('"') { why.replace(&format!(" {text:?}"), "") } else { why }),
                 // The conversion does not understand all unsupported syntax, such as a parenthesis in a comment.
                 literal_prefix: self::literal_prefix(written),
                 is_plain,
+                has_path_type,
                 bytes: 0,
             },
         }
     }
+}
+
+fn is_plain(expression: &str) -> bool {
+    let prefix = LiteralPrefix::of(expression);
+    prefix.rest == Rest::Anything && prefix.text.len() < PREFIX_BYTES_MAX
+}
+
+/// Makes each dot of an expression match only a dot. See [`Expression::has_path_type`].
+pub(crate) fn escape_dots(expression: &str) -> String {
+    expression.replace(r"\.", ".").replace('.', r"\.")
 }
 
 /// See [`Expression::literal_prefix`].

@@ -60,7 +60,7 @@ pub(crate) fn secret(namespace: &str, name: u8, content: usize) -> Value {
 fn ingress() -> impl Strategy<Value = Value> {
     let backend = |n: u8| json!({"service": {"name": format!("s{n}"), "port": {"number": 80}}});
     let hosts = vec!["h1.x.io", "h1.x.io", "h1.x.io", "h1.x.io", "h2.x.io", "www.h1.x.io", "*.x.io", ""];
-    let paths = vec!["/", "/", "/", "/p", "/p/", "/p/q", "/(.*)", "/p(?=q)", "/.well-known/acme-challenge/t"];
+    let paths = vec!["/", "/", "/", "/p", "/p/", "/p/q", "/p.q", "/(.*)", "/p(?=q)", "/.well-known/acme-challenge/t"];
     let rule = (select(hosts), select(paths), select(vec!["Exact", "Prefix", "Prefix"]), 0..2u8).prop_map(move |(host, path, kind, to)| {
         json!({"host": host, "http": {"paths": [{"path": path, "pathType": kind, "backend": backend(to)}]}})
     });

@@ -196,7 +196,7 @@ impl Host<'_> {
         for one in all {
             let is_split = !one.exact && !one.is_expression() && one.path != "/";
             let has_exact = all.iter().any(|other| other.exact && other.path == one.path);
-            let has_path_type = !one.is_expression() || !one.path.contains(['.', '(', '[']);
+            let has_path_type = !one.is_expression() || !one.path.contains(['(', '[']);
             match one.path.strip_suffix('/') {
                 _ if one.exact && has_path_type && self.has(ExactBesidePrefix) => {
                     parts.extend([(one.path, "$", 0, one), (one.path, "", 2, one)])
@@ -210,7 +210,8 @@ impl Host<'_> {
         }
         parts.sort_by_key(|(text, _, place, _)| (Reverse((text.len(), *text)), *place));
         let matchers = parts.into_iter().map(|(text, end, _, one)| {
-            let dot = if self.has(LiteralStaysLiteral) && !one.is_expression() { r"\." } else { "." };
+            let is_literal = if one.is_expression() { end == "$" } else { self.has(LiteralStaysLiteral) };
+            let dot = if is_literal { r"\." } else { "." };
             (format!("~* \"^{}{end}\"", text.replace('.', dot)), one)
         });
         matchers.collect()
