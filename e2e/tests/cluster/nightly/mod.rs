@@ -2,5 +2,6 @@
 
 mod fault_pairs;
 mod oauth2_proxy;
+mod outage;
 mod release_artifacts;
 mod soak;

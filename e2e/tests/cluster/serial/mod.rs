@@ -2,6 +2,5 @@
 
 mod clock_skew;
 mod install;
-mod outage;
 mod resource_limits;
 mod slow_link;

@@ -26,7 +26,7 @@ use crate::telemetry::{fake_agent, reference};
 const ACME: &str = "it needs an ACME CA; the tests in acme/ have one";
 const PROVISIONING: &str = "it needs a Gateway with its own fleet; gateway_api/provisioning checks it";
 const WEBHOOK: &str = "it needs --webhook-listen; webhook.rs checks it";
-const FALLBACK: &str = "it needs --service-fallback and kube-proxy; serial/outage.rs checks it";
+const FALLBACK: &str = "it needs --service-fallback and kube-proxy; nightly/outage.rs checks it";
 const OUTLIERS: &str = "it needs an endpoint that hangs for seconds; the tests of scalwsd move it";
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 

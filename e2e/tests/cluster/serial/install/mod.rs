@@ -1,5 +1,5 @@
-//! This test installs the charts on three nodes and runs upgrades, rollbacks, key rotation and node failures under
-//! traffic.
+//! This test installs the charts on three nodes, and upgrades and rolls them back under traffic. The nightly tier adds
+//! key rotation and node failures.
 
 mod gateway_fleets;
 mod troubleshooting;
@@ -18,7 +18,7 @@ use e2e::replicas::relay::Relay;
 use e2e::shop::tls_secret;
 use e2e::traffic::{AllowedCertificates, Plan, Protocol, Report, Target, Traffic};
 use rustix::process::Signal;
-use testkit::{scaled, until};
+use testkit::{nightly, scaled, until};
 use tokio::runtime::Runtime;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -121,6 +121,8 @@ fn rotate_token_key(release: &Release) -> Result<()> {
 
 /// Invalidates all signing keys but the newest.
 fn drop_old_tokens(release: &Release) -> Result<()> {
+    release.plane.kubectl(&["rollout", "restart", "deployment/coredns", "--namespace=kube-system"])?;
+    release.plane.kubectl(&["rollout", "status", "deployment/coredns", "--namespace=kube-system", "--timeout=90s"])?;
     let public = release.plane.keys().join("sa.pub");
     let keys = fs::read_to_string(&public)?;
     let end = "-----END PUBLIC KEY-----";
@@ -153,7 +155,7 @@ fn scrape(release: &Release, runtime: &Runtime) -> Result<()> {
     Ok(())
 }
 
-/// Runs the planned maintenance operations.
+/// Runs an upgrade and a rollback, and in the nightly tier the other maintenance operations.
 fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     let bundle = ca_bundle(release)?;
     let end = "-----END CERTIFICATE-----";
@@ -163,21 +165,26 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
         eprintln!("{:>6.1} s, {:>5} responses: {what}", began.elapsed().as_secs_f64(), traffic.responses());
         traffic.set_phase(what);
     };
-    phase("tokens are signed with another key");
-    rotate_token_key(release)?;
+    if nightly() {
+        phase("tokens are signed with another key");
+        rotate_token_key(release)?;
+    }
     phase("upgrade of the controllers, while the proxies are of the release before");
     upgrade(release, &format!("controller.image.tag=next,{NEWER_CONTROLLERS}"))?;
     release.is_current(3, 1)?;
     phase("upgrade of the proxies");
     upgrade(release, &format!("image.tag=next,{NEWER_CONTROLLERS},{NEWER_AGENTS}"))?;
-    phase("the old key of tokens is dropped");
-    release.plane.kubectl(&["rollout", "restart", "deployment/coredns", "--namespace=kube-system"])?;
-    release.plane.kubectl(&["rollout", "status", "deployment/coredns", "--namespace=kube-system", "--timeout=90s"])?;
-    drop_old_tokens(release)?;
+    if nightly() {
+        phase("the old key of tokens is dropped");
+        drop_old_tokens(release)?;
+    }
     phase("rollback of everything at once");
     release.plane.helm(&[&["rollback", "scalws", "1"], NAMESPACE].concat())?;
     release.is_rolled_out()?;
     release.is_current(3, 0)?;
+    if !nightly() {
+        return Ok(());
+    }
     phase("upgrade of the proxies, while the controllers are of the release before");
     upgrade(release, &format!("fleet.image.tag=next,{NEWER_AGENTS}"))?;
     release.is_current(3, 0)?;
@@ -189,14 +196,11 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     release.plane.kubectl(&["drain", &node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=180s"])?;
     release.is_rolled_out()?;
     release.plane.kubectl(&["uncordon", &node])?;
-    // The `enrollment` tests rotate the CA in every run.
-    if testkit::nightly() {
-        phase("CA rotation");
-        until(REPLACED, "the first CA leaves the bundle", || {
-            let now = ca_bundle(release)?;
-            Ok(!now.is_empty() && !now.contains(first))
-        })?;
-    }
+    phase("CA rotation");
+    until(REPLACED, "the first CA leaves the bundle", || {
+        let now = ca_bundle(release)?;
+        Ok(!now.is_empty() && !now.contains(first))
+    })?;
     release.is_current(3, 0)?;
     phase("shutdown");
     Ok(())
@@ -340,7 +344,9 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     lived?;
     ensure!(report.failed.is_empty(), "{:#?}\n{}", report.failed, release.logs());
     lose_the_controllers(&release, &admin, &runtime)?;
-    lose_a_node(&release, &runtime)?;
+    if nightly() {
+        lose_a_node(&release, &runtime)?;
+    }
 
     release.plane.helm(&[&["uninstall", "scalws", "--wait"], NAMESPACE].concat())?;
     until(TIMEOUT, "nothing runs any more", || {
