@@ -55,12 +55,12 @@ pub(crate) struct Canaries {
 }
 
 impl Candidate {
-    /// Returns whether the candidate matches a route in the same slot. Most regexes ignore the path type.
+    /// Returns whether the candidate matches a route in the same slot. Regular expressions ignore the path type.
     pub(crate) fn is_for(&self, main: &Route) -> bool {
         let (_, own) = &self.canary.canary_routes[self.at];
         match &main.expression {
             None => own.kind == main.kind && own.fault().is_none(),
-            Some(expression) => own.written() == main.written() && (own.kind == main.kind || !expression.has_path_type),
+            Some(expression) => own.written() == main.written() && (own.kind == main.kind || !expression.is_plain),
         }
     }
 }

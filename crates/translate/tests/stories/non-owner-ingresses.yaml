@@ -1,5 +1,5 @@
 fleet: {tenancy: {crossNamespacePaths: true}}
-services: {demo/a: [10.0.0.1], hr/g: [10.0.0.2], third/t: [10.0.0.3]}
+services: {demo/a: [10.0.0.1], hr/g: [10.0.0.2], hr/m: [10.0.0.4], third/t: [10.0.0.3]}
 certificates: {hr/site: [h.x.io]}
 secrets: {hr/ca: {ca.crt: CERTIFICATE}}
 stories:
@@ -64,6 +64,25 @@ stories:
           - regex (?i)/g/.* -> hr/g:80
           - regex (?i)/ -> demo/a:80
           - regex (?i)/.*.*.*.* -> hr/g:80
+  Among non-owners, an exact path with a dot and an older prefix with a trailing slash keep their requests:
+    ingresses:
+    - {name: demo/a, created: 1, annotations: *regex, rules: [h.x.io / Prefix a:80]}
+    - {name: hr/g, created: 2, rules: [h.x.io /v1.0 Prefix g:80, h.x.io /dir/ Prefix g:80]}
+    - {name: hr/m, created: 3, annotations: *regex, rules: [h.x.io /v1.0 Exact m:80, h.x.io /dir/ Prefix m:80]}
+    expect:
+      hosts:
+        h.x.io:
+          owner: demo
+          certificates: []
+          routes:
+          - regex (?i)/v1\.0$ -> hr/m:80
+          - regex (?i)/v1\.0 -> hr/g:80
+          - regex (?i)/v1\.0 -> hr/m:80
+          - regex (?i)/dir/ -> hr/g:80
+          - regex (?i)/dir/ -> hr/m:80
+          - regex (?i)/dir$ -> hr/g:80
+          - regex (?i)/ -> demo/a:80
+      findings: [Ingress/hr/g Note RegexMode]
   A non-owner cannot shadow a wildcard:
     ingresses:
     - {name: demo/a, created: 1, rules: ["*.x.io / Prefix a:80"]}

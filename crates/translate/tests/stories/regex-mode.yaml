@@ -36,16 +36,27 @@ stories:
           - regex (?i)/p -> demo/b:80
           - regex (?i)/ -> demo/b:80
       findings: [Ingress/demo/a Note RegexMode, Ingress/demo/late Note RegexMode, "Ingress/demo/late Warning PathConflict: ... demo/a"]
-  An exact regex with dots keeps its own path beside an older prefix, and the prefix keeps the paths below:
+  An exact path with dots or escapes is literal, and keeps its requests beside a prefix of any age:
     ingresses:
-    - {name: demo/a, created: 1, rules: [h.x.io /v1.0 Prefix a:80]}
-    - {name: demo/b, created: 2, annotations: {use-regex: "true", allowlist-source-range: 10.0.0.0/8}, rules: [h.x.io /v1.0 Exact b:80, g.x.io /v1.0 Exact b:80]}
+    - {name: demo/a, created: 1, rules: [h.x.io /v1.0 Prefix a:80, u.x.io /é Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: [h.x.io /v1.0 Exact b:80, g.x.io /v1.0 Exact b:80, u.x.io /é Exact b:80]}
     - {name: demo/c, created: 3, annotations: {use-regex: "true"}, rules: [g.x.io /v1.0 Prefix a:80]}
     expect:
       hosts:
-        g.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/v1\.0$ -> demo/b:80', "regex (?i)/v1.0 -> demo/a:80", "regex (?i)/v1.0 -> demo/b:80"]}
-        h.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/v1\.0$ -> demo/b:80', 'regex (?i)/v1\.0 -> demo/a:80', "regex (?i)/v1.0 -> demo/b:80"]}
-      findings: [Ingress/demo/a Note RegexMode]
+        g.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/v1\.0$ -> demo/b:80', "regex (?i)/v1.0 -> demo/a:80", 'regex (?i)/v1\.0 -> demo/b:80']}
+        h.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/v1\.0$ -> demo/b:80', 'regex (?i)/v1\.0 -> demo/a:80', 'regex (?i)/v1\.0 -> demo/b:80']}
+        u.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/%C3%A9$ -> demo/b:80', 'regex (?i)/%C3%A9 -> demo/a:80', 'regex (?i)/%C3%A9 -> demo/b:80']}
+      findings: [Ingress/demo/a Note RegexMode, Ingress/demo/a Note RegexMode]
+  Of a literal prefix and a regex with the same text and a trailing slash, the older wins:
+    ingresses:
+    - {name: demo/a, created: 1, rules: [h.x.io /admin/ Prefix a:80]}
+    - {name: demo/b, created: 2, annotations: {use-regex: "true"}, rules: [h.x.io /admin/ Prefix b:80, g.x.io /admin/ Prefix b:80]}
+    - {name: demo/c, created: 3, rules: [g.x.io /admin/ Prefix a:80]}
+    expect:
+      hosts:
+        g.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/admin/ -> demo/b:80", "regex (?i)/admin/ -> demo/a:80", "regex (?i)/admin$ -> demo/a:80"]}
+        h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/admin/ -> demo/a:80", "regex (?i)/admin/ -> demo/b:80", "regex (?i)/admin$ -> demo/a:80"]}
+      findings: [Ingress/demo/a Note RegexMode, Ingress/demo/c Note RegexMode]
   Other regexes have no path type, so the older of two equal ones wins:
     ingresses:
     - {name: demo/a, created: 1, annotations: {use-regex: "true"}, rules: [h.x.io /v1.* Prefix a:80]}

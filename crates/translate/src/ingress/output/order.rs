@@ -5,7 +5,7 @@ use config::{Match, OrderKey, PathMatch};
 
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
-use crate::ingress::regex::{Expression, escape_dots, literal_prefix, looks_like_regex, pcre};
+use crate::ingress::regex::{Expression, literal_prefix, looks_like_regex, pcre};
 use crate::model::Claimant;
 
 /// The maximum length of the prefix that replaces an oversized path.
@@ -28,8 +28,6 @@ enum TieBreak {
     Lookalike,
     /// The additional requests that an exact path matches in regex mode.
     Widened,
-    /// The paths below a prefix with a trailing slash.
-    Below,
     Prefix,
     /// Replaces an expression that is not served.
     Placeholder,
@@ -155,24 +153,25 @@ fn keyed((path, rank): Ranked, claimant: &Claimant, number: u32) -> Match {
 fn of_text(route: &Route, at: RankContext<'_>) -> Vec<Ranked> {
     let text = format!("(?i){}", pcre::literal(&route.path));
     let path = config::decoded(&route.path);
+    let rank = |path: &[u8]| prefix_rank(path, path.len(), at);
     if route.kind == PathKind::Exact {
-        return exact(text, |tie_break| rank(&path, tie_break, at));
+        return exact(text, &path, at);
     }
     // A trailing slash must not rank a path above the older one that it lost to.
     if route.written().ends_with('/') && path != b"/" && route.fault().is_none() && !at.shadowed {
         return vec![
-            (PathMatch::Regex(format!("{text}/")), rank(&[&path[..], b"/"].concat(), TieBreak::Below, at)),
-            (PathMatch::Regex(format!("{text}$")), rank(&path, TieBreak::Prefix, at)),
+            (PathMatch::Regex(format!("{text}/")), rank(&[&path[..], b"/"].concat())),
+            (PathMatch::Regex(format!("{text}$")), rank(&path)),
         ];
     }
-    vec![(PathMatch::Regex(text), rank(&path, TieBreak::Prefix, at))]
+    vec![(PathMatch::Regex(text), rank(&path))]
 }
 
 /// In regex mode an exact path also matches longer paths, but there it ranks below an equal prefix.
-fn exact(text: String, rank: impl Fn(TieBreak) -> Vec<u32>) -> Vec<Ranked> {
+fn exact(text: String, path: &[u8], at: RankContext<'_>) -> Vec<Ranked> {
     vec![
-        (PathMatch::Regex(format!("{}$", escape_dots(&text))), rank(TieBreak::Exact)),
-        (PathMatch::Regex(text), rank(TieBreak::Widened)),
+        (PathMatch::Regex(format!("{text}$")), rank(path, TieBreak::Exact, at)),
+        (PathMatch::Regex(text), rank(path, TieBreak::Widened, at)),
     ]
 }
 
@@ -180,17 +179,9 @@ fn of_expression(route: &Route, expression: &Expression, at: RankContext<'_>) ->
     // A non-owner Ingress must not outrank the owner by padding its expression.
     let prefix = config::decoded(&expression.literal_prefix);
     let path = if at.non_owner { &prefix[..] } else { route.path.as_bytes() };
-    let is_exact = route.kind == PathKind::Exact;
-    let rank = |tie_break| {
-        if !at.non_owner || (is_exact && expression.is_plain) {
-            return rank(path, tie_break, at);
-        }
-        // Among non-owner expressions with the same literal prefix, the longer one still wins.
-        [rank(path, TieBreak::Prefix, at), vec![number(route.path.len()), tie_break as u32]].concat()
-    };
     match (&expression.text, at.regex_mode) {
-        (Ok(text), true) if is_exact => exact(text.clone(), rank),
-        (Ok(text), true) => vec![(PathMatch::Regex(text.clone()), rank(TieBreak::Prefix))],
+        (Ok(text), true) if route.kind == PathKind::Exact => exact(text.clone(), path, at),
+        (Ok(text), true) => vec![(PathMatch::Regex(text.clone()), prefix_rank(path, route.path.len(), at))],
         _ => vec![placeholder(&route.path, &expression.literal_prefix, TieBreak::Placeholder, at)],
     }
 }
@@ -207,6 +198,15 @@ fn placeholder(written: &str, literal_prefix: &str, tie_break: TieBreak, at: Ran
         vec![Tier::Path as u32, number(text.trim_end_matches('/').len().saturating_sub(1)), 1]
     };
     (PathMatch::Regex(format!("(?i){}", pcre::literal(text))), rank)
+}
+
+/// Ranks a prefix or regex of `length` bytes. Among non-owner paths with the same literal prefix, the longer one wins.
+fn prefix_rank(text: &[u8], length: usize, at: RankContext<'_>) -> Vec<u32> {
+    let mut rank = rank(text, TieBreak::Prefix, at);
+    if at.non_owner {
+        rank.push(number(length));
+    }
+    rank
 }
 
 /// Ranks like ingress-nginx: by length, then by as many bytes as fit. The owner wins among paths of equal length.

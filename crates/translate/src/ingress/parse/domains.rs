@@ -9,7 +9,7 @@ use super::{DomainClaim, Field, OriginalPath, Route};
 use crate::collections::SmallMap;
 use crate::ingress::annotations::{Annotations, Routing};
 use crate::ingress::path_claims::PathKind;
-use crate::ingress::regex::Expressions;
+use crate::ingress::regex::{Expression, Expressions};
 use crate::model::{Finding, reasons};
 use crate::objects::{Backend, Ingress, NamespacedName};
 
@@ -54,9 +54,13 @@ pub(super) fn domains(
             let written = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
             // The main Ingress decides how the path of a canary is read.
             let is_regex = routing.canary.is_none() && routing.is_regex(written);
-            let expression = is_regex.then(|| Arc::new(expressions.read(written)));
+            let is_exact = path.path_type == "Exact";
+            let expression = is_regex.then(|| {
+                let literal = if is_exact { Expression::of_exact_path(written) } else { None };
+                Arc::new(literal.unwrap_or_else(|| expressions.read(written)))
+            });
             let (kind, text, fault) = match &expression {
-                Some(one) if one.has_path_type && path.path_type == "Exact" => (PathKind::Exact, written.into(), None),
+                Some(one) if one.is_plain && is_exact => (PathKind::Exact, written.into(), None),
                 Some(_) => (PathKind::Prefix, written.into(), None),
                 None => read_path(written, &path.path_type),
             };

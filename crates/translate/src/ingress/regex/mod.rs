@@ -21,13 +21,26 @@ pub(crate) struct Expression {
     pub(crate) literal_prefix: String,
     /// Whether the expression is only literal text.
     pub(crate) is_plain: bool,
-    /// Whether the expression is only literal text and dots, such as `/v1.0`, so that `pathType` applies to it.
-    pub(crate) has_path_type: bool,
     /// The memory of the compiled expression; 0 if it is plain or invalid.
     pub(crate) bytes: usize,
 }
 
 impl Expression {
+    /// Reads an Exact path as literal text, unless it has a special character other than a dot. `/v1.0` then ranks and
+    /// conflicts like any other Exact path, instead of losing its requests to an older Prefix with the same text.
+    pub(crate) fn of_exact_path(written: &str) -> Option<Expression> {
+        let is_special = |char| r"\^$|?*+()[]{}".contains(char);
+        if written.contains(is_special) || config::check_matchable(written).is_err() {
+            return None;
+        }
+        let text = format!("(?i){}", pcre::literal(written));
+        // The match appends `$`.
+        if text.len() >= MATCH_TEXT_BYTES_MAX {
+            return None;
+        }
+        Some(Expression { literal_prefix: literal_prefix(&text), text: Ok(text), is_plain: true, bytes: 0 })
+    }
+
     /// Returns whether the expression is rejected only because of the others.
     pub(crate) fn is_over_limit(&self) -> bool {
         self.text.as_ref().is_err_and(|why| why == PatternCompiler::FULL)
@@ -57,31 +70,19 @@ impl Expressions {
         let too_long = written.len() > MATCH_TEXT_BYTES_MAX;
         let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::convert(written) });
         let literal_prefix = literal_prefix(&text);
-        let has_path_type = is_plain(&escape_dots(&text));
-        let is_plain = is_plain(&text);
+        let is_plain = literal_prefix.len() < PREFIX_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
         match if is_plain { Ok(0) } else { self.0.compile(Anchoring::Path, &text).map(|pattern| pattern.bytes()) } {
-            Ok(bytes) => Expression { text: Ok(text), literal_prefix, is_plain, has_path_type, bytes },
+            Ok(bytes) => Expression { text: Ok(text), literal_prefix, is_plain, bytes },
             Err(why) => Expression {
                 // Users would not recognize the converted expression.
                 text: Err(if why.contains('"') { why.replace(&format!(" {text:?}"), "") } else { why }),
                 // The conversion does not understand all unsupported syntax, such as a parenthesis in a comment.
                 literal_prefix: self::literal_prefix(written),
                 is_plain,
-                has_path_type,
                 bytes: 0,
             },
         }
     }
-}
-
-fn is_plain(expression: &str) -> bool {
-    let prefix = LiteralPrefix::of(expression);
-    prefix.rest == Rest::Anything && prefix.text.len() < PREFIX_BYTES_MAX
-}
-
-/// Makes each dot of an expression match only a dot. See [`Expression::has_path_type`].
-pub(crate) fn escape_dots(expression: &str) -> String {
-    expression.replace(r"\.", ".").replace('.', r"\.")
 }
 
 /// See [`Expression::literal_prefix`].

@@ -210,8 +210,8 @@ impl Host<'_> {
         }
         parts.sort_by_key(|(text, _, place, _)| (Reverse((text.len(), *text)), *place));
         let matchers = parts.into_iter().map(|(text, end, _, one)| {
-            let is_literal = if one.is_expression() { end == "$" } else { self.has(LiteralStaysLiteral) };
-            let dot = if is_literal { r"\." } else { "." };
+            let is_literal = !one.is_expression() || (one.exact && !one.path.contains(['(', '[']));
+            let dot = if is_literal && self.has(LiteralStaysLiteral) { r"\." } else { "." };
             (format!("~* \"^{}{end}\"", text.replace('.', dot)), one)
         });
         matchers.collect()
