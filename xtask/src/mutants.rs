@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
@@ -14,6 +14,8 @@ use crate::command::{self, cargo, program_at_root};
 use crate::repository;
 use crate::test::discovery::{self, Test};
 use crate::test::runner::{Outcome, Runner};
+
+const TIMEOUT: Duration = Duration::from_mins(15);
 
 /// Returns whether `path`, relative to the repository root, is a planted bug.
 pub(crate) fn is_patch(path: &Path) -> bool {
@@ -60,6 +62,13 @@ fn build(tree: &Path) -> Result<Vec<Test>> {
     discovery::list(build)
 }
 
+/// Returns whether a test fails by itself. A timeout does not count, because a slow machine causes that too.
+fn fails(test: &Test) -> bool {
+    let start = Instant::now();
+    let outcome = Runner { jobs: 1, timeout: TIMEOUT, env: &[("SIM_SEEDS", "100")] }.run_one(test);
+    matches!(outcome, Ok(Outcome::Failed(_))) && start.elapsed() < TIMEOUT
+}
+
 /// Tests the patches whose file name contains one of `names`, or all of them.
 pub(crate) fn run(names: &[String]) -> Result<()> {
     let is_selected = |path: &Path| names.is_empty() || names.iter().any(|name| path.to_string_lossy().contains(name));
@@ -67,10 +76,10 @@ pub(crate) fn run(names: &[String]) -> Result<()> {
     ensure!(!patches.is_empty(), "no patch in e2e/mutants matches {names:?}");
     let filters = patches.iter().map(|patch| filters(patch)).collect::<Result<Vec<_>>>()?;
     let tree = copy_tree()?;
-    let runner = Runner { jobs: 2, timeout: Duration::from_mins(15), env: &[("SIM_SEEDS", "100")] };
     let mut tests = build(&tree)?;
     tests.retain(|test| test.matches(&filters.concat()));
-    runner.run(&tests)?;
+    // Unoptimized, 100 seeds that pass take many minutes. The `sim` job runs them without a patch.
+    Runner { jobs: 2, timeout: TIMEOUT, env: &[] }.run(&tests)?;
 
     let mut survivors = Vec::new();
     for (patch, filters) in patches.iter().zip(filters) {
@@ -78,7 +87,7 @@ pub(crate) fn run(names: &[String]) -> Result<()> {
         let tests = build(&tree)?;
         for filter in filters {
             let mut matching = tests.iter().filter(|test| test.matches(&[&filter]));
-            match matching.find(|test| matches!(runner.run_one(test), Ok(Outcome::Failed(_)))) {
+            match matching.find(|test| fails(test)) {
                 Some(test) => eprintln!("{}: caught by {test}", patch.display()),
                 None => {
                     eprintln!("{}: NOT CAUGHT by {filter}", patch.display());

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
 use std::panic::catch_unwind;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use e2e::sim::{Simulation, Tally};
 use testkit::scaled;
@@ -23,18 +24,19 @@ fn run(seed: u64) -> Result<Tally, String> {
     })
 }
 
-/// Runs seeds on two threads, and returns their counters and failures.
+/// Runs seeds on two threads until one fails, and returns their counters and failures.
 fn run_all(seeds: std::ops::Range<u64>) -> (Tally, Vec<String>) {
     let half = seeds.start + (seeds.end - seeds.start) / 2;
+    let has_failed = AtomicBool::new(false);
     let work = |seeds: std::ops::Range<u64>| {
         let (mut did, mut failed) = (Tally::default(), Vec::new());
-        for seed in seeds {
+        for seed in seeds.take_while(|_| !has_failed.load(Ordering::Relaxed)) {
             match run(seed) {
                 Ok(more) => did += more,
-                Err(why) => failed.push(format!("seed {seed}: {why}")),
-            }
-            if failed.len() == 3 {
-                break;
+                Err(why) => {
+                    has_failed.store(true, Ordering::Relaxed);
+                    failed.push(format!("seed {seed}: {why}"));
+                }
             }
         }
         (did, failed)
