@@ -84,7 +84,8 @@ pub(crate) fn run(names: &[String]) -> Result<()> {
     let mut survivors = Vec::new();
     for (patch, filters) in patches.iter().zip(filters) {
         command::output(git_apply(&tree, patch, &[]))?;
-        let tests = build(&tree)?;
+        // A patch that applies may no longer compile. No test catches it then, and the other patches still run.
+        let tests = build(&tree).inspect_err(|error| eprintln!("{}: {error:#}", patch.display())).unwrap_or_default();
         for filter in filters {
             let mut matching = tests.iter().filter(|test| test.matches(&[&filter]));
             match matching.find(|test| fails(test)) {
