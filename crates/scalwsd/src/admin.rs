@@ -75,6 +75,10 @@ impl Admin {
             .route("/v1/drain", post(drain))
             .route("/v1/config", get(async |admin: State<Admin>| json(StatusCode::OK, &admin.loader.config())))
             .route("/v1/freshness", put(put_freshness))
+            .route(
+                "/v1/traffic",
+                post(async |admin: State<Admin>| json(StatusCode::OK, &admin.proxy.telemetry.traffic.take())),
+            )
             .route("/v1/upstreams", get(list_sets).put(put_sets))
             .route("/v1/upstreams/", set.clone())
             .route("/v1/upstreams/{*set}", set)

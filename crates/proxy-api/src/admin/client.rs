@@ -104,6 +104,14 @@ impl AdminClient {
         self.json(Method::POST, "/v1/reload", Some(request)).await
     }
 
+    /// Returns the outcomes of the requests since the previous call, which must be at most 3 s ago.
+    ///
+    /// # Errors
+    /// Fails if `scalwsd` is unreachable or too old to know the call.
+    pub async fn sample_traffic(&mut self) -> Result<crate::traffic::TrafficSample, AdminError> {
+        self.json(Method::POST, "/v1/traffic", None::<&()>).await
+    }
+
     /// Replaces a member set and returns its digest.
     ///
     /// # Errors

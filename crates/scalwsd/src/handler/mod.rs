@@ -106,6 +106,9 @@ impl Handler {
 
         let budget = MatchBudget::default();
         let host = snapshot.router.find_host(peer.listener, &authority.host);
+        if let Some(host) = &host {
+            record.set_host(host.name());
+        }
         let target = Target { name: &authority.host, host: host.as_ref(), sni_host: sni_host.as_ref() };
         let decoration = Decoration::new(options, target.options(), client, head);
         let routed = match routing::route(&snapshot, listener, peer, target, head, &budget, &mut record) {

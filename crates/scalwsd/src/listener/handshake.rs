@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::StatusCode;
+use proxy_api::traffic::TrafficSample;
 use rustls::ServerConfig;
 use rustls::server::ClientHello;
 use tokio::io::AsyncWriteExt;
@@ -142,7 +143,8 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
     };
     match decision {
         Some(Decision::Http { server, client_auth }) => {
-            let socket = StartHandshake::from_parts(hello, socket).into_stream(server).await?;
+            let handshake = StartHandshake::from_parts(hello, socket).into_stream(server).await;
+            let socket = handshake.inspect_err(|_| sample_failure(proxy, accepted, &server_name))?;
             let chain = socket.get_ref().1.peer_certificates().unwrap_or_default();
             let client_auth = client_auth.map(|auth| Box::new(PresentedChain::verify(&auth, chain)));
             Ok(Established::Http { socket: Box::new(socket), client_auth, server_name })
@@ -166,5 +168,14 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
             socket.shutdown().await?;
             Err(io::Error::other("server name rejected"))
         }
+    }
+}
+
+fn sample_failure(proxy: &Proxy, accepted: &Accepted, server_name: &str) {
+    let traffic = &proxy.telemetry.traffic;
+    if traffic.is_on()
+        && let Some(host) = proxy.snapshot.load().router.find_host(accepted.listener, server_name)
+    {
+        traffic.record(&host.name().domain.to_string(), "", accepted.client.ip(), TrafficSample::HANDSHAKE_FAILED);
     }
 }

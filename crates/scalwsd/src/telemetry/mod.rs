@@ -7,6 +7,7 @@ pub mod route_metrics;
 mod span;
 mod stream_metrics;
 mod stream_record;
+mod traffic_sampler;
 
 use std::io;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use route_metrics::RouteMetrics;
 use span::Tracer;
 pub(crate) use stream_metrics::StreamProtocol;
 pub(crate) use stream_record::StreamRecord;
+use traffic_sampler::TrafficSampler;
 
 /// The telemetry outputs of the process.
 #[derive(Debug)]
@@ -28,6 +30,7 @@ pub struct Telemetry {
     pub access_log: AccessLog,
     /// `None` without a collector.
     tracer: Option<Tracer>,
+    pub(crate) traffic: TrafficSampler,
 }
 
 impl Telemetry {
@@ -41,7 +44,8 @@ impl Telemetry {
 
     pub(crate) fn with_options(access_log: &Destination, fields: Fields, route_limit: u32) -> io::Result<Telemetry> {
         let metrics = Arc::new(Metrics::with_route_limit(route_limit));
-        Ok(Telemetry { access_log: AccessLog::open(access_log, fields, Arc::clone(&metrics))?, metrics, tracer: None })
+        let access_log = AccessLog::open(access_log, fields, Arc::clone(&metrics))?;
+        Ok(Telemetry { access_log, metrics, tracer: None, traffic: TrafficSampler::default() })
     }
 
     /// Exports the spans of traced routes if there are `settings`. Must be called within a Tokio runtime.

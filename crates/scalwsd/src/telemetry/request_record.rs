@@ -45,6 +45,8 @@ pub struct RequestRecord {
     span: Option<Box<Span>>,
     /// The HTTP authority, as received.
     authority: Option<Box<str>>,
+    /// The configured host, while traffic is sampled.
+    sampled_host: Option<Box<str>>,
     /// The `X-Request-ID` sent upstream.
     pub id: Option<HeaderValue>,
     /// The fragment of the matched route.
@@ -107,6 +109,7 @@ impl RequestRecord {
             nginx_fields: (format == AccessLogFormat::IngressNginx).then(|| NginxFields::of(head)),
             span: None,
             authority: None,
+            sampled_host: None,
             id: None,
             fragment: None,
             series: None,
@@ -143,6 +146,13 @@ impl RequestRecord {
     pub fn set_authority(&mut self, authority: &Authority) {
         if self.format != AccessLogFormat::Off || self.telemetry.tracer.is_some() {
             self.authority = Some(authority.written.as_str().into());
+        }
+    }
+
+    /// Records the configured host, if traffic is being sampled.
+    pub fn set_host(&mut self, host: &config::HostName) {
+        if self.telemetry.traffic.is_on() {
+            self.sampled_host = Some(host.domain.to_string().into());
         }
     }
 
@@ -252,6 +262,10 @@ impl Drop for RequestRecord {
         };
         if let Some(series) = &self.series {
             metrics.routes.record(series, &sample);
+        }
+        if let Some(host) = &self.sampled_host {
+            let namespace = self.series.as_deref().map_or("", Series::namespace);
+            self.telemetry.traffic.record(host, namespace, self.client, sample.status);
         }
         if self.format != AccessLogFormat::Off || self.span.is_some() {
             self.write(&sample);

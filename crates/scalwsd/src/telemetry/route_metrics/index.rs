@@ -23,6 +23,11 @@ impl Series {
         self.key.backend.as_deref()
     }
 
+    /// Returns the namespace of the object.
+    pub fn namespace(&self) -> &str {
+        namespace_of(self.key.fragment.as_str()).unwrap_or_default()
+    }
+
     /// Returns the label values. They are parts of encoded names, so they need no escaping.
     pub(super) fn labels(&self) -> [&str; 4] {
         self.key.labels()
