@@ -9,6 +9,7 @@ use config::{Domain, ObjectRef};
 use crate::collections::{SmallSet, Table};
 use crate::detached_policies::DetachedPolicies;
 pub use crate::fleet_name::FleetName;
+use crate::kept_certificates::KeptCertificates;
 use crate::objects::{
     ConfigMap, EndpointSlice, GatewayObject, GatewayObjectSpec, Ingress, IngressClass, Namespace, NamespacedName,
     Object, ObjectId, ObjectKind, ProxyFleet, Secret, Service,
@@ -39,6 +40,9 @@ impl Change {
     }
 }
 
+/// The annotation that marks the default IngressClass.
+pub(crate) const DEFAULT_CLASS: &str = "ingressclass.kubernetes.io/is-default-class";
+
 type Objects = Table<NamespacedName, Arc<Object>>;
 
 /// The input of translation: all watched objects and the settings.
@@ -52,6 +56,8 @@ pub struct ClusterState {
     pinned_hosts: Table<NamespacedName, BTreeSet<Domain>>,
     detached_policies: DetachedPolicies,
     waiting_objects: WaitingObjects,
+    /// The certificates that are served in place of invalid ones.
+    pub kept_certificates: KeptCertificates,
     ingresses: Objects,
     classes: Objects,
     services: Objects,
@@ -82,6 +88,7 @@ impl ClusterState {
             owner_table: OwnerTable::default(),
             pinned_hosts: Table::default(),
             waiting_objects: WaitingObjects::default(),
+            kept_certificates: KeptCertificates::default(),
             ingresses: Objects::default(),
             classes: Objects::default(),
             services: Objects::default(),
@@ -469,5 +476,5 @@ pub(crate) fn grant_pairs(grant: &GatewayObject) -> Vec<NamespacedName> {
 }
 
 fn is_default_class(class: &IngressClass) -> bool {
-    class.metadata.annotations.get("ingressclass.kubernetes.io/is-default-class") == Some("true")
+    class.metadata.annotations.get(DEFAULT_CLASS) == Some("true")
 }

@@ -86,7 +86,10 @@ fn read_references(cluster: &ClusterState, stages: &mut Stages, keys: impl IntoI
                 stages.backends.insert(key, state);
             }
             Key::Certificate(key) if !stages.certificates.contains_key(&key) => {
-                stages.certificates.insert(key.clone(), certificate::read(cluster.secret(&key)));
+                stages.certificates.insert(
+                    key.clone(),
+                    certificate::read(cluster.kept_certificates.get(&key).or(cluster.secret(&key))),
+                );
             }
             Key::Files(key) => drop(stages.files.set(&key, cluster.secret(&key).map(Files::read))),
             _ => {}

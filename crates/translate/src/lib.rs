@@ -6,8 +6,8 @@
 //! - [`collections`]: maps with a deterministic order.
 //! - [`spelling`]: suggestions for misspelled names.
 //! - [`objects`]: Kubernetes types, their validation, and our CRDs.
-//! - `fleet_name`, `settings`, `owner_table`, `detached_policies`, `waiting_objects` and `cluster`: the input, which is
-//!   all objects, the settings, and what is remembered of earlier changes.
+//! - `fleet_name`, `settings`, `owner_table`, `detached_policies`, `kept_certificates`, `waiting_objects` and
+//!   `cluster`: the input, which is all objects, the settings, and what is remembered of earlier changes.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
 //! - `tenancy`: host ownership and budgets, across both inputs.
@@ -29,6 +29,7 @@ mod fleet_name;
 mod full;
 mod gateway;
 mod ingress;
+mod kept_certificates;
 mod model;
 pub mod objects;
 mod owner_table;
@@ -46,7 +47,7 @@ pub use cluster::{
     BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER,
     Settings,
 };
-pub use engine::{Engine, HostOwner};
+pub use engine::{ClassUsage, Engine, HostOwner};
 pub use fleet::{Addresses, default_backend_fragment};
 pub use full::translate;
 pub use gateway::host::GATEWAY_LISTENER;
@@ -54,6 +55,8 @@ pub use gateway::placement::GATEWAY_CLASS_LABEL;
 pub use ingress::annotations;
 pub use ingress::class::ForeignClass;
 pub use ingress::output::is_private_name;
+pub use ingress::rules::invalid_access_control;
+pub use kept_certificates::KeptCertificates;
 pub use model::{
     AcmeChallenge, AcmeHost, BackendRef, CertificateRequest, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta,
     GatewayDraft, GatewayPort, GatewayService, GatewayStatus, Infrastructure, ListenerDraft, Members, ParentDraft,

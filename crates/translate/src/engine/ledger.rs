@@ -187,6 +187,10 @@ impl Ledger {
         self.backends.write(backend, value);
     }
 
+    pub(crate) fn drafts(&self) -> &Table<ObjectId, Arc<Draft>> {
+        &self.drafts.now
+    }
+
     pub(crate) fn translation(&self) -> Translation {
         let fleets = self.fleets.iter().map(|(name, fleet)| {
             let config = FleetConfig {

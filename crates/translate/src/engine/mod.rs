@@ -1,5 +1,6 @@
 //! The incremental engine turns changes into deltas, at a cost proportional to the change.
 
+mod class_usage;
 mod data_references;
 mod host_list;
 mod ledger;
@@ -17,11 +18,13 @@ use compact_str::CompactString;
 
 use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
+use crate::kept_certificates::KeptCertificates;
 use crate::model::{Delta, Translation};
 use crate::objects::ObjectId;
 use crate::owner_table::RowId;
 use crate::stages::{Key, Stages, Unit};
 use crate::waiting_objects::WaitingObjects;
+pub use class_usage::ClassUsage;
 pub use host_list::HostOwner;
 use ledger::Ledger;
 use public_services::PublicServices;
@@ -90,6 +93,10 @@ impl Engine {
         for change in &changes {
             self.apply_change(change);
         }
+        let now = self.cluster.time();
+        while let Some(secret) = self.cluster.kept_certificates.pop_expired(now) {
+            self.invalidate(&Key::Secret(secret));
+        }
         self.run();
         self.ledger.finish()
     }
@@ -102,6 +109,11 @@ impl Engine {
     /// Makes the objects wait that waited in another engine. Call it before the first step.
     pub fn restore_waiting_objects(&mut self, waiting: WaitingObjects) {
         *self.cluster.waiting_objects_mut() = waiting;
+    }
+
+    /// Serves the certificates that another engine has kept. Call it before the first step.
+    pub fn restore_kept_certificates(&mut self, kept: KeptCertificates) {
+        self.cluster.kept_certificates = kept;
     }
 
     /// Returns a sorted copy of the whole translation.

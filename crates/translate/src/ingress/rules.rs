@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::annotations::{self, Annotations, AuthService, External, Rejection};
 use crate::cluster::{FleetName, FleetSettings};
-use crate::objects::{BadSetting, NamespacedName, ObjectId, ProxySettings, StringMap};
+use crate::objects::{BadSetting, NamespacedName, ObjectId, ProxyFleet, ProxySettings, StringMap};
 use crate::references::grant::GrantView;
 use crate::references::policy_chain::FleetPolicies;
 use crate::tenancy::domains::Domains;
@@ -87,4 +87,10 @@ impl Rules {
         read.upstream.fall_back_on(self.default_backend.as_ref());
         Arc::new(read)
     }
+}
+
+/// Returns the first setting for which every Ingress and route of the fleet would return 503.
+pub fn invalid_access_control(fleet: &ProxyFleet) -> Option<BadSetting> {
+    let of_global_auth = fleet.spec.settings.global_auth.as_ref().and_then(|auth| External::global(auth).err());
+    of_global_auth.into_iter().flatten().chain(fleet.bad_settings.iter().cloned()).find(|setting| setting.guards)
 }

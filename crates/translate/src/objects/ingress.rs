@@ -138,7 +138,7 @@ pub struct IngressClass {
 }
 
 /// `IngressClass.spec`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, Deserialize)]
 pub struct IngressClassSpec {
     /// The controller that serves it.
     #[serde(default, deserialize_with = "or_default")]
@@ -149,7 +149,7 @@ pub struct IngressClassSpec {
 }
 
 /// `IngressClass.spec.parameters`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClassParameters {
     /// `scalws.io`.

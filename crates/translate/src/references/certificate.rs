@@ -189,6 +189,26 @@ pub(crate) fn secret_of(certificate: &CertificateName) -> NamespacedName {
     NamespacedName::new(&certificate.namespace, &certificate.name)
 }
 
+impl crate::cluster::ClusterState {
+    /// Keeps the certificate of a Secret that is being served if `new` is invalid, and otherwise stops keeping it.
+    pub fn keep_certificate(&mut self, old: &Secret, new: &Secret) {
+        let key = &old.metadata.key;
+        if new.metadata.uid == old.metadata.uid
+            && new.dropped_bytes.is_none()
+            // ACME replaces an invalid certificate.
+            && !self.is_acme_secret(key)
+            && let Err(why) = leaf_of(new)
+            // An earlier change of this step may have replaced what is served.
+            && let Ok(leaf) = leaf_of(self.kept_certificates.get(key).unwrap_or(old))
+            && leaf.not_after >= i64::from(self.time())
+        {
+            self.kept_certificates.keep(old, leaf.not_after, why);
+        } else {
+            self.kept_certificates.remove(key);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, PKCS_ECDSA_P384_SHA384};

@@ -25,6 +25,7 @@ proptest! {
             for change in step.iter() { cluster.apply(change); }
             let delta = engine.apply(step);
             follower.apply(&delta);
+            cluster.kept_certificates = engine.cluster().kept_certificates.clone();
             let whole = translate(&cluster);
             prop_assert_eq!(&whole, &engine.translation(), "the engine's state differs");
             prop_assert_eq!(&whole, &follower, "the applied deltas differ");
@@ -43,6 +44,7 @@ proptest! {
             let mut cluster = engine.cluster().clone();
             for change in step.iter() { cluster.apply(change); }
             follower.apply(&engine.apply(step));
+            cluster.kept_certificates = engine.cluster().kept_certificates.clone();
             prop_assert_eq!(&translate(&cluster), &follower, "the applied deltas differ");
         }
         assert_consistent(&follower);

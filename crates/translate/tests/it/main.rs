@@ -11,6 +11,7 @@ mod expansion;
 mod fail_closed;
 mod fleets;
 mod gateway_fleets;
+mod kept_certificates;
 mod mixed;
 mod ownership;
 mod public_addresses;

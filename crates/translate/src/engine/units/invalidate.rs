@@ -22,6 +22,9 @@ impl Engine {
         if old.as_ref() == new {
             return;
         }
+        if let Some(Object::Secret(old)) = old.as_deref() {
+            self.keep_certificate(old, new.map(|new| &**new));
+        }
         self.cluster.apply(change);
         let [before, after] = [old.as_ref(), new].map(|one| one.map(|one| one.policy_targets()).unwrap_or_default());
         for (target, _) in before.symmetric_difference(&after) {

@@ -1,8 +1,8 @@
 //! These units read the Services and Secrets that other objects refer to.
 
 use crate::engine::Engine;
-use crate::objects::NamespacedName;
-use crate::references::certificate;
+use crate::objects::{NamespacedName, Object, Secret};
+use crate::references::certificate::{self, CertificateState};
 use crate::references::files::Files;
 use crate::stages::{Key, Unit, View};
 
@@ -50,14 +50,28 @@ impl Engine {
         }
     }
 
+    /// Keeps a certificate that is being served if an update makes its Secret invalid. Any other change ends that.
+    pub(super) fn keep_certificate(&mut self, old: &Secret, new: Option<&Object>) {
+        let key = &old.metadata.key;
+        if let Some(Object::Secret(new)) = new
+            && let Some(CertificateState::Usable(_)) = self.stages.certificates.get(key)
+        {
+            self.cluster.keep_certificate(old, new);
+        } else {
+            self.cluster.kept_certificates.remove(key);
+        }
+    }
+
     pub(super) fn certificate(&mut self, unit: &Unit, key: &NamespacedName) {
         if !self.readers.contains_key(&Key::Certificate(key.clone())) {
+            self.cluster.kept_certificates.remove(key);
             if self.stages.certificates.remove(key).is_some() {
                 self.refcounts.secret_changed(key);
             }
             return;
         }
-        let new = certificate::read(View::new(&self.cluster, &self.stages, unit).secret(key));
+        let view = View::new(&self.cluster, &self.stages, unit);
+        let new = certificate::read(self.cluster.kept_certificates.get(key).or(view.secret(key)));
         let old = self.stages.certificates.insert(key.clone(), new.clone());
         if old.as_ref() != Some(&new) {
             self.refcounts.secret_changed(key);
