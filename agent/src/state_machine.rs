@@ -37,6 +37,8 @@ pub enum Input {
     Disconnected,
     /// `scalwsd` stopped or resumed responding to health checks.
     ProxyHangs(bool),
+    /// The result of [`Output::SampleTraffic`].
+    Traffic(proxy_api::traffic::TrafficSample),
     /// An [`Effect`] completed, or the connection to `scalwsd` changed.
     Core(core::Input),
     /// [`Agent::deadline_ms`] has passed.
@@ -56,6 +58,8 @@ pub enum Output<'a> {
     Welcomed(Version, Digest),
     /// The leader could not renew its Lease. Keep the stream and try other controller replicas.
     LeaderUnsure,
+    /// Take a sample of the proxy's traffic and report it with [`Input::Traffic`]. A failure needs no report.
+    SampleTraffic,
     /// Close the stream, then report [`Input::Disconnected`].
     Close(Close),
 }
@@ -144,6 +148,7 @@ impl Agent {
             Input::Received(message) => self.jobs.push_back(Job::Session(session::Input::Received(message))),
             Input::Disconnected => self.jobs.extend(self.stream.take().map(|_| Job::Core(core::Input::StreamEnded))),
             Input::ProxyHangs(hangs) => self.proxy.hangs = hangs,
+            Input::Traffic(sample) => self.jobs.push_back(Job::Session(session::Input::Traffic(sample))),
             Input::Tick => self.jobs.push_back(Job::Timers),
             Input::Core(input) => {
                 match &input {
@@ -261,6 +266,7 @@ impl Agent {
             }
             session::Effect::Welcomed { version, root } => return Output::Welcomed(version, root),
             session::Effect::LeaderUnsure => return Output::LeaderUnsure,
+            session::Effect::SampleTraffic => return Output::SampleTraffic,
             session::Effect::Close(close) => return Output::Close(close),
         }));
         let Some(Job::Core(input)) = self.jobs.back() else { unreachable!("a core job was just queued") };

@@ -175,6 +175,8 @@ fleet:
     # More entries of spec.metrics, and spec.behavior, of the HorizontalPodAutoscaler.
     metrics: []
     behavior: {}
+  # A change to settings skips its staged rollout if this gets a new value in the same upgrade, or is "always".
+  promote: ""
   # Annotations of the workload.
   annotations: {}
   # By default, a new proxy is ready before an old one terminates. With a DaemonSet or the node's ports, the old one terminates first.

@@ -3,8 +3,8 @@
 //! A change flows through these modules in order:
 //!
 //! 1. [`source`] watches the API server or a manifest directory.
-//! 2. [`deletion_guard`] pauses suspicious mass deletions.
-//! 3. [`pipeline`] translates the change and publishes it, on a thread of its own.
+//! 2. [`deletion_guard`] pauses suspicious mass deletions, and [`rollout`] stages new settings of a fleet.
+//! 3. [`pipeline`] translates the change and publishes it, on a thread of its own; `changes` describes it.
 //! 4. [`fleets`] holds the resulting desired state.
 //! 5. [`sessions`] connects agents to their fleet and receives their ACKs and NACKs.
 //! 6. [`report`] derives what is live; `report/rejections.rs` records why a push was rejected.
@@ -22,6 +22,7 @@ pub mod args;
 mod atomic_file;
 pub mod auth;
 pub mod ca;
+mod changes;
 pub mod deletion_guard;
 pub mod fleets;
 pub mod leader;
@@ -30,6 +31,7 @@ pub mod pipeline;
 mod poison;
 mod provision;
 pub mod report;
+pub mod rollout;
 pub mod sessions;
 pub mod source;
 mod status_writer;

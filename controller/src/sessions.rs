@@ -200,6 +200,9 @@ impl SessionHandler for Sessions {
                 deferred.into_iter().for_each(record_members);
                 record(AgentEvent::HeartbeatReply { proxy_down });
             }
+            Event::Traffic { applied, sample } => {
+                self.publisher.report.add_traffic_sample(fleet, (agent.uid.clone(), applied, sample));
+            }
             Event::MembersStillRefused(sets) => record(AgentEvent::MembersStillRejected(sets)),
             Event::EpochReported(epoch) => self.raise_epoch(epoch),
             Event::EpochRejected(epoch) => {

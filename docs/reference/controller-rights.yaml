@@ -37,6 +37,9 @@ rules:
 - apiGroups: [scalws.io] # their status
   resources: [proxyfleets/status, routepolicies/status]
   verbs: [patch]
+- apiGroups: [apiextensions.k8s.io] # tells whether objects are being deleted because their CRD is
+  resources: [customresourcedefinitions]
+  verbs: [get]
 - apiGroups: [gateway.networking.k8s.io] # references across namespaces, also those of Ingresses and fleets
   resources: [referencegrants]
   verbs: [list, watch]

@@ -62,6 +62,13 @@ impl Connection {
         Connection::over(TokioIo::new(TcpStream::connect(address).await?)).await
     }
 
+    /// Connects to an address from a local one.
+    pub async fn open_from(source: Ipv4Addr, address: SocketAddr) -> Result<Connection> {
+        let socket = tokio::net::TcpSocket::new_v4()?;
+        socket.bind((source, 0).into())?;
+        Connection::over(TokioIo::new(socket.connect(address).await?)).await
+    }
+
     /// Connects to a Unix socket.
     pub async fn open_unix(path: &Path) -> Result<Connection> {
         let stream = UnixStream::connect(path).await.with_context(|| path.display().to_string())?;

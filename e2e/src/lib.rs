@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod http2_frames;
 pub mod http_client;
 pub mod machine;
+pub mod many_clients;
 pub mod operator;
 pub mod outage;
 pub mod process;

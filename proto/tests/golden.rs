@@ -74,6 +74,8 @@ fn the_encoding_is_stable() {
         timings: Some(Timings { journal_us: 1, reload_us: 2, read_back_us: 3 }),
         not_live: vec![NotLive { resource: "k/n".to_owned(), code: "c".to_owned(), message: "m".to_owned() }],
     });
+    let host = HostTraffic { name: "h".to_owned(), seen: 3, failed: 1, namespace: "n".to_owned() };
+    let traffic = Some(Traffic { hosts: vec![host], statuses: vec![StatusCount { status: 403, requests: 2 }] });
     let down = |message| hex(&ControllerMessage { message: Some(message), ..Default::default() }.encode_to_vec());
     let up = |message| hex(&AgentMessage { message: Some(message), ..Default::default() }.encode_to_vec());
     let seen = [
@@ -84,6 +86,8 @@ fn the_encoding_is_stable() {
         ("Patch", hex(&patch.encode_to_vec())),
         ("Hello", up(hello)),
         ("Applied", up(applied)),
+        ("Heartbeat", hex(&Heartbeat { sample_traffic: true, ..Default::default() }.encode_to_vec())),
+        ("HeartbeatReply", hex(&HeartbeatReply { traffic, ..Default::default() }.encode_to_vec())),
     ];
     let golden = include_str!("golden.txt");
     let golden: Vec<(&str, String)> =

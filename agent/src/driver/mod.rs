@@ -6,6 +6,7 @@ mod faults;
 mod freshness;
 mod health;
 mod integrity;
+mod traffic;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -75,6 +76,7 @@ pub struct Driver {
     events: mpsc::Receiver<Event>,
     freshness: FreshnessReporter,
     hangs: watch::Receiver<bool>,
+    traffic: traffic::Sampler,
     checked: (mpsc::Sender<Vec<proxy_api::Key>>, mpsc::Receiver<Vec<proxy_api::Key>>),
     compacted: (mpsc::Sender<std::io::Result<Compacted>>, mpsc::Receiver<std::io::Result<Compacted>>),
     started: bool,
@@ -128,6 +130,7 @@ impl Driver {
             events,
             freshness: FreshnessReporter::spawn(options.admin.clone()),
             hangs: health::watch_for_hangs(options.admin.clone()),
+            traffic: traffic::Sampler::spawn(options.admin.clone()),
             checked: mpsc::channel(1),
             compacted: mpsc::channel(1),
             started: false,
@@ -169,6 +172,7 @@ impl Driver {
                     None => return End::Restart("the scalwsd client tasks exited".to_owned()),
                 },
                 Ok(()) = self.hangs.changed() => self.agent.handle(Input::ProxyHangs(*self.hangs.borrow())),
+                Some(sample) = self.traffic.samples.recv() => self.agent.handle(Input::Traffic(sample)),
                 Some(dead) = self.checked.1.recv() => self.complete(core::Input::Checked { dead }),
                 Some(compacted) = self.compacted.1.recv() => self.compacted(compacted),
                 input = recv(&mut self.stream) => match input {
@@ -267,6 +271,7 @@ impl Driver {
                     tracing::warn!("leader failed to renew its Lease; keeping the current configuration");
                     stream.unsure.send_replace(true);
                 }
+                (Output::SampleTraffic, Some(_)) => self.traffic.request(),
                 (Output::Close(close), Some(stream)) => stream.close = Some(close),
             }
         }

@@ -111,6 +111,40 @@ tests:
         summary: The controller detected a mass deletion and paused updates.
         description: If the deletion is intended, run `scalwsctl confirm`.
   - {alertname: ScalwsUpdatesPaused, eval_time: 4m, exp_alerts: []}
+- name: only an unconfirmed deletion on the leader fires
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_deletions_unconfirmed{pod="a"}', values: 1x3 0}
+  - {series: 'scalws_controller_leader{pod="a"}', values: 1x4}
+  - {series: 'scalws_controller_deletions_unconfirmed{pod="b"}', values: 1x4}
+  - {series: 'scalws_controller_leader{pod="b"}', values: 0x4}
+  alert_rule_test:
+  - {alertname: ScalwsDeletionUnconfirmed, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsDeletionUnconfirmed
+    eval_time: 2m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: A class or CRD that most routes depend on was deleted.
+        description: The routes stay until you restore it or run `scalwsctl confirm`.
+  - {alertname: ScalwsDeletionUnconfirmed, eval_time: 4m, exp_alerts: []}
+- name: only a stalled rollout on the leader fires
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_rollout_stalled{pod="a",fleet="edge/public",reason="RolledBack"}', values: 1x2 0 0}
+  - {series: 'scalws_controller_leader{pod="a"}', values: 1x4}
+  - {series: 'scalws_controller_rollout_stalled{pod="b",fleet="edge/public",reason="RolledBack"}', values: 1x4}
+  - {series: 'scalws_controller_leader{pod="b"}', values: 0x4}
+  alert_rule_test:
+  - {alertname: ScalwsRolloutStalled, eval_time: 0m, exp_alerts: []}
+  - alertname: ScalwsRolloutStalled
+    eval_time: 1m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: edge/public, reason: RolledBack}
+      exp_annotations:
+        summary: Fleet edge/public does not serve the settings of its ProxyFleet (RolledBack).
+        description: Its proxies keep the last good settings. Run `scalwsctl status` for the cause.
+  - {alertname: ScalwsRolloutStalled, eval_time: 4m, exp_alerts: []}
 - name: a failing watch fires; a kind that is not installed does not
   interval: 1m
   input_series:

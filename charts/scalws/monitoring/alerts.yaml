@@ -42,6 +42,20 @@ groups:
     annotations:
       summary: The controller detected a mass deletion and paused updates.
       description: If the deletion is intended, run `scalwsctl confirm`.
+  - alert: ScalwsDeletionUnconfirmed
+    expr: max(scalws_controller_deletions_unconfirmed and scalws_controller_leader == 1) > 0
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: A class or CRD that most routes depend on was deleted.
+      description: The routes stay until you restore it or run `scalwsctl confirm`.
+  - alert: ScalwsRolloutStalled
+    expr: max by (fleet, reason) (scalws_controller_rollout_stalled and ignoring (fleet, reason) scalws_controller_leader == 1) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: Fleet {{ $labels.fleet }} does not serve the settings of its ProxyFleet ({{ $labels.reason }}).
+      description: Its proxies keep the last good settings. Run `scalwsctl status` for the cause.
   - alert: ScalwsWatchFailing
     expr: max by (kind) (scalws_controller_watches{state=~"waiting|listing"}) > 0
     for: 5m

@@ -84,6 +84,10 @@ rules:
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status, routepolicies/status]
   verbs: [patch]
+# Tells whether objects are being deleted because their CRD is.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [get]
 # References across namespaces, also those of Ingresses and fleets.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [referencegrants]
@@ -176,14 +180,14 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
-# The CA bundle for agents, and the dates of edited claims. With server-side apply, resourceNames restricts create as well.
+# The CA bundle for agents, the dates of edited claims and the last good settings. With server-side apply, resourceNames restricts create as well.
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [scalws-ca-bundle, scalws-claims]
   verbs: [get, create, patch]
 ---
 # Source: scalws/templates/rbac.yaml
-# For users of scalwsctl; not bound by default. It allows reading status in all namespaces and approving a mass deletion.
+# For users of scalwsctl; not bound by default. It allows reading status in all namespaces, approving a deletion and promoting settings.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

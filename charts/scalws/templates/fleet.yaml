@@ -39,6 +39,9 @@ metadata:
     {{- with .Values.controller.name }}
     scalws.io/controller: {{ quote . }}
     {{- end }}
+  {{- with .Values.fleet.promote }}
+  annotations: {scalws.io/promote: {{ quote . }}}
+  {{- end }}
 spec:
   workload: {kind: {{ .Values.fleet.kind }}, name: {{ $name }}}
   serviceName: {{ $name }}

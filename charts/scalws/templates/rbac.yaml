@@ -50,6 +50,10 @@ rules:
 - apiGroups: [scalws.io]
   resources: [proxyfleets/status, routepolicies/status]
   verbs: [patch]
+# Tells whether objects are being deleted because their CRD is.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [get]
 # References across namespaces, also those of Ingresses and fleets.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [referencegrants]
@@ -117,6 +121,7 @@ metadata:
 rules:
 - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
 - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
+- {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], verbs: [get]}
 {{- if .Values.controller.ingress }}
 - {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [list, watch]}
 {{- end }}
@@ -160,7 +165,7 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
-# The CA bundle for agents, and the dates of edited claims. With server-side apply, resourceNames restricts create as well.
+# The CA bundle for agents, the dates of edited claims and the last good settings. With server-side apply, resourceNames restricts create as well.
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [{{ include "scalws.name" . }}-ca-bundle, {{ include "scalws.name" . }}-claims]
@@ -176,7 +181,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "sca
 subjects:
 - {kind: ServiceAccount, name: {{ include "scalws.name" . }}-controller, namespace: {{ .Release.Namespace }}}
 ---
-# For users of scalwsctl; not bound by default. It allows reading status in all namespaces and approving a mass deletion.
+# For users of scalwsctl; not bound by default. It allows reading status in all namespaces, approving a deletion and promoting settings.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -24,8 +24,10 @@ impl Access {
     /// Returns why a request is denied. Not applied to health and metrics.
     pub(super) fn denial(self, head: &http::request::Parts) -> Option<&'static str> {
         let reads = head.method == Method::GET;
-        // A host's configuration reveals its access rules, and listing the owners takes time from translation.
-        let is_private = ["/debug/", "/v1/owners", super::HOSTS].iter().any(|below| head.uri.path().starts_with(below));
+        // A host's configuration and history reveal its access rules, and listing the owners takes time from translation.
+        let is_private = ["/debug/", "/v1/owners", "/v1/history", super::HOSTS]
+            .iter()
+            .any(|below| head.uri.path().starts_with(below));
         match self {
             // Prevents DNS rebinding.
             Access::Loopback | Access::SharedLoopback if !is_for_loopback(head) => {
@@ -73,6 +75,7 @@ mod tests {
             (Access::SharedLoopback, "GET", "/v1/hosts/a.example", "localhost", false, false),
             (Access::Network, "GET", "/v1/hosts/a.example", "localhost", false, false),
             (Access::Network, "GET", "/v1/owners", "localhost", false, false),
+            (Access::Network, "GET", "/v1/history", "localhost", false, false),
             (Access::Probes, "GET", "/v1/status", "localhost", false, false),
         ] {
             let mut request = http::Request::builder().method(method).uri(path).header("host", host);

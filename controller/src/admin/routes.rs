@@ -1,5 +1,7 @@
 //! Routes and handles the requests of the admin API.
 
+mod changes;
+
 use std::sync::Arc;
 
 use axum::Router;
@@ -49,6 +51,8 @@ pub struct Api {
     pub page: bool,
     /// The `holderIdentity` of this process, which followers probe for.
     pub identity: String,
+    /// One permit for `POST /v1/diff`, which translates the whole cluster.
+    pub previews: Arc<tokio::sync::Semaphore>,
 }
 
 pub(super) fn router(api: Api, access: Access) -> Router {
@@ -69,6 +73,9 @@ pub(super) fn router(api: Api, access: Access) -> Router {
         .route("/v1/hosts/{*name}", get(host))
         .route("/v1/wait", post(wait))
         .route("/v1/confirm", post(confirm))
+        .route("/v1/history", get(changes::history))
+        .route("/v1/diff", post(changes::diff))
+        .route("/v1/promote", post(changes::promote))
         .route("/debug/objects", get(|api| debug(api, DebugView::Objects)))
         .route("/debug/config", get(|api| debug(api, DebugView::Config)))
         .route("/debug/agents", get(debug_agents))
@@ -219,6 +226,10 @@ async fn wait(State(api): State<Api>, body: Body) -> Response {
         Err(error) => return failure(StatusCode::BAD_REQUEST, error.to_string()),
     };
     match wait::wait(&api.status, &api.worker, &request).await {
+        Ok(mut response) if response.live && response.paused.is_some() => {
+            response.paused.iter_mut().for_each(|paused| paused.message = api.with_confirm_hint(&paused.message));
+            json(StatusCode::CONFLICT, &response)
+        }
         Ok(response) => json(if response.live { StatusCode::OK } else { StatusCode::REQUEST_TIMEOUT }, &response),
         Err(WaitError::Paused(message)) => api.paused(&message),
         Err(WaitError::NotLeading) => api.not_leading(),
@@ -293,8 +304,12 @@ impl Api {
         failure(StatusCode::MISDIRECTED_REQUEST, format!("this controller replica is not the leader; {hint}"))
     }
 
+    fn with_confirm_hint(&self, message: &str) -> String {
+        format!("{message}; to approve the deletion: {}", self.confirm_command)
+    }
+
     fn paused(&self, message: &str) -> Response {
-        let message = format!("{message}; to approve the deletion: {}", self.confirm_command);
+        let message = self.with_confirm_hint(message);
         json(StatusCode::CONFLICT, &WaitResponse { paused: Some(Paused { message }), ..WaitResponse::default() })
     }
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use push::Version;
 use push::rejection::CRASHED;
-use status::{Event, EventType, Lagging, ObjectStatus, WaitRequest, WaitResponse};
+use status::{Event, EventType, Lagging, ObjectStatus, Paused, RolloutState, WaitRequest, WaitResponse};
 use tokio::time::Instant;
-use translate::{FleetName, ObjectId, ObjectKind};
+use translate::{FleetName, NamespacedName, ObjectId, ObjectKind};
 
 use crate::fleets::{Fleets, Target};
 use crate::pipeline::{Scan, WorkerHandle};
@@ -54,7 +54,7 @@ pub(super) async fn wait(
         scan = tokio::time::timeout_at(deadline, worker.rescan()) => scan,
     };
     // Wait for all fleets regardless of filters: a fleet that an object just left may still serve it.
-    let targets = match scan {
+    let mut targets = match scan {
         Ok(Ok(Scan::Published(targets))) => targets,
         Ok(Ok(Scan::Paused(why))) => return Err(WaitError::Paused(why)),
         Ok(Err(_)) => return Err(WaitError::Stopping),
@@ -64,6 +64,22 @@ pub(super) async fn wait(
             return Ok(WaitResponse { lagging, ..WaitResponse::default() });
         }
     };
+    let mut has_waited_for_rollout = false;
+    while let Some(lagging) =
+        status.report.read(|report| rollouts(report, request, RolloutState::is_progressing).next())
+    {
+        if !status.report.read(Report::leads) {
+            return Err(WaitError::NotLeading);
+        }
+        if tokio::time::timeout_at(deadline, changed.changed()).await.is_err() {
+            return Ok(WaitResponse { lagging: vec![lagging], ..WaitResponse::default() });
+        }
+        // The result of the rollout is a newer version.
+        has_waited_for_rollout = true;
+    }
+    if has_waited_for_rollout {
+        targets = status.fleets.targets();
+    }
     let serving = scan_objects(status, request, serving).await?;
     if request.strict
         && request.replicas == 0
@@ -130,6 +146,18 @@ fn is_selected(request: &WaitRequest, object: &ObjectId) -> bool {
     request.namespace.as_deref().is_none_or(|namespace| *namespace == *object.key().namespace)
         && request.name.as_deref().is_none_or(|name| *name == *object.key().name)
         && (request.kinds.is_empty() || request.kinds.iter().any(|kind| *kind == object.kind()))
+}
+
+/// Returns the selected ProxyFleets whose rollout is in one of some states.
+fn rollouts<'a>(
+    report: &'a Report,
+    request: &'a WaitRequest,
+    is_wanted: fn(RolloutState) -> bool,
+) -> impl Iterator<Item = Lagging> {
+    report.rollouts().filter(move |(_, rollout)| is_wanted(rollout.state)).filter_map(|(name, rollout)| {
+        let object = ObjectId::new(ObjectKind::ProxyFleet, NamespacedName::new(&name.namespace, &name.name));
+        is_selected(request, &object).then(|| Lagging { agent: name.to_string(), why: rollout.message.clone() })
+    })
 }
 
 /// Returns the fleets that should serve the selected objects.
@@ -228,6 +256,14 @@ fn with_objects(mut response: WaitResponse, status: &StatusView, request: &WaitR
     response.unserved += others.len();
     response.troubles.extend(others);
     response.troubles.truncate(MAX_LISTED);
+    status.report.read(|report| {
+        let rolled_back = rollouts(report, request, RolloutState::is_stalled);
+        response.rolled_back = rolled_back.map(|Lagging { agent, why }| (agent, why)).collect();
+        // The changes of a namespace do not depend on the confirmation.
+        if response.live && request.namespace.is_none() {
+            response.paused = report.objects().unconfirmed().map(|message| Paused { message: message.to_owned() });
+        }
+    });
     response
 }
 

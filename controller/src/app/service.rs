@@ -20,7 +20,7 @@ use crate::auth::Membership;
 use crate::ca::server_certificate;
 use crate::deletion_guard::SavedCounts;
 use crate::leader::leadership::Leadership;
-use crate::pipeline::{ClaimStore, Publisher, Quarantine, Worker, WorkerHandle};
+use crate::pipeline::{ClaimStore, Publisher, Quarantine, StateFile, Worker, WorkerHandle};
 use crate::report::{ProxyPod, WorkloadPods};
 use crate::sessions::Sessions;
 use crate::source::Source;
@@ -82,6 +82,15 @@ impl Service {
                 .context("failed to start the pipeline")?;
         worker.queue(acme.map(|acme| acme.attach(&handle)).transpose()?.unwrap_or_default());
         worker.restore_owner_table(&owners);
+        if let Some(claims) = &claims {
+            worker.restore_state(claims.load_state().await);
+        } else if let Some(manifests) = &args.manifests
+            && !args.replica.leader_elect
+        {
+            let file = StateFile::new(&args.state, manifests);
+            worker.restore_state(Some(file.load()));
+            tasks.spawn("state file", file.save_changes(handle.clone()));
+        }
         let quarantine = Quarantine::open(args.state.join("quarantine.json"), entries.clone());
         if let Some(claims) = &claims {
             tasks.spawn("shared quarantine", Arc::clone(claims).share_quarantine(entries, quarantine.subscribe()));
@@ -149,6 +158,7 @@ impl Service {
             tasks: tasks.clone(),
             page: args.status_page,
             identity,
+            previews: Arc::new(tokio::sync::Semaphore::new(1)),
             confirm_command: if args.supervised {
                 format!("scalwsctl confirm --state {}", args.state.display())
             } else {

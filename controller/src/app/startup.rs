@@ -156,7 +156,12 @@ async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
     }
     if let Some(store) = service.claims.clone() {
         let term = Arc::clone(&term);
-        tasks.spawn("claims", store.save_changes(service.worker.clone(), role.subscribe(), move || term.holds()));
+        let holds_term = move || term.holds();
+        tasks.spawn(
+            "state",
+            Arc::clone(&store).sync_state(service.worker.clone(), role.subscribe(), holds_term.clone()),
+        );
+        tasks.spawn("claims", store.save_changes(service.worker.clone(), role.subscribe(), holds_term));
     }
     let (method, membership) = match replica.agent_auth {
         AgentAuth::JoinToken => {

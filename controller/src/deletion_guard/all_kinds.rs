@@ -172,6 +172,14 @@ impl DeletionGuard {
         self.buffer_until_open(passed)
     }
 
+    /// See [`KindGuard::set_unconfirmed`]. `kinds` has the number of objects by kind.
+    pub fn set_unconfirmed(&mut self, kinds: &BTreeMap<String, usize>) -> Vec<Change> {
+        let guards = self.guards.iter_mut();
+        let passed =
+            guards.flat_map(|(part, guard)| guard.set_unconfirmed(kinds.get(*part).copied().unwrap_or(0))).collect();
+        self.buffer_until_open(passed)
+    }
+
     /// Buffers changes until all kinds are open.
     fn buffer_until_open(&mut self, passed: Vec<Change>) -> Vec<Change> {
         if self.open {

@@ -70,6 +70,8 @@ pub struct KindGuard {
     before: Baseline,
     /// The cluster is the one that `before` was counted in.
     is_same_cluster: bool,
+    /// The objects of a deleted CRD await confirmation at another replica.
+    is_unconfirmed: bool,
     open: bool,
     /// The active objects.
     known: Table<ObjectId, ()>,
@@ -90,6 +92,7 @@ impl KindGuard {
             allow_empty,
             before,
             is_same_cluster: false,
+            is_unconfirmed: false,
             open: false,
             known: Table::default(),
             paused: None,
@@ -226,11 +229,22 @@ impl KindGuard {
 
     /// Records that the cluster is the one of the baseline, and returns the initial objects if that ends a pause.
     pub fn set_same_cluster(&mut self) -> Vec<Change> {
-        self.is_same_cluster = true;
+        self.is_same_cluster = !self.is_unconfirmed;
         match &self.paused {
-            Some(paused) if !paused.missing && !self.open => self.pass_initial(),
+            Some(paused) if !paused.missing && !self.open && self.is_same_cluster => self.pass_initial(),
             _ => Vec::new(),
         }
+    }
+
+    /// Sets how many objects of a deleted CRD the leader keeps. This replica cannot serve them, so its first list is
+    /// paused. Returns the initial objects when that ends.
+    pub fn set_unconfirmed(&mut self, objects: usize) -> Vec<Change> {
+        if self.open || objects == 0 && !self.is_unconfirmed {
+            return Vec::new();
+        }
+        self.is_unconfirmed = objects > 0;
+        self.before.objects = objects;
+        if self.is_unconfirmed { Vec::new() } else { self.confirm() }
     }
 
     /// Approves the paused changes and returns them.

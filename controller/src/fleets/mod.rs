@@ -111,7 +111,8 @@ impl Fleets {
         self.declared.subscribe()
     }
 
-    pub(crate) fn declare(&self, new: Declared) {
+    /// Publishes the declared fleets.
+    pub fn declare(&self, new: Declared) {
         self.declared.send_if_modified(|old| {
             let changed = **old != new;
             if changed {

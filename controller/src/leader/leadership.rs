@@ -114,12 +114,13 @@ pub async fn apply_election(
     }
 }
 
-/// Verifies the cache, and then applies the previous leader's owner table. This replica may have seen the claims in
-/// another order.
+/// Verifies the cache, and then applies the previous leader's last good settings and owner table. This replica may have
+/// seen the claims in another order.
 async fn catch_up(worker: &WorkerHandle, claims: Option<&ClaimStore>) -> Result<(), Stopped> {
     let Some(claims) = claims else { return worker.rescan().await.map(drop) };
-    let (scan, table) = tokio::join!(worker.rescan(), claims.load());
+    let (scan, table, state) = tokio::join!(worker.rescan(), claims.load(), claims.load_state());
     scan?;
+    worker.restore_state(state).await?;
     worker.restore_owner_table(table).await
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use k8s_openapi::ByteString;
@@ -23,7 +23,7 @@ const SIZE_MAX: usize = 1000 * 1024;
 /// Limits the load on etcd: after a write, the next waits for one second, and one more per this many bytes.
 const BYTES_PER_SECOND: usize = 32 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(5);
-const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The ConfigMap with the owner table. It is read directly, so `--namespace` and `--config-map-selector` do not apply.
@@ -33,6 +33,8 @@ pub struct ClaimStore {
     /// What was last read or written, if it is known.
     stored: Mutex<Option<Vec<u8>>>,
     was_forbidden: AtomicBool,
+    /// The size of the last good settings, which take room from the table.
+    pub(super) state_bytes: AtomicUsize,
 }
 
 impl std::fmt::Debug for ClaimStore {
@@ -50,7 +52,13 @@ impl ClaimStore {
     pub(crate) fn new(connections: Connections, named: Named) -> ClaimStore {
         let connections = Mutex::new(connections);
         let stored = Mutex::default();
-        ClaimStore { connections, named, stored, was_forbidden: AtomicBool::new(false) }
+        ClaimStore {
+            connections,
+            named,
+            stored,
+            was_forbidden: AtomicBool::new(false),
+            state_bytes: AtomicUsize::new(0),
+        }
     }
 
     /// Uses a new connection, because requests are rare and an idle connection may be dead.
@@ -82,18 +90,22 @@ impl ClaimStore {
         Err(Failure::Other)
     }
 
-    /// Reads the table, and retries until the API server responds. It is empty if reading is forbidden.
-    pub(crate) async fn load(&self) -> OwnerTable {
+    /// Reads a key, which is empty if it is missing, and retries until the API server responds. Returns `None` if
+    /// reading is forbidden.
+    pub(super) async fn read(&self, key: &str) -> Option<Vec<u8>> {
         loop {
             match self.call(self.api().get_opt(&self.named.name)).await {
-                Ok(map) => {
-                    let bytes = map.and_then(|map| map.binary_data?.remove(KEY)).unwrap_or_default().0;
-                    return OwnerTable::decode(self.stored.lock().insert(bytes));
-                }
-                Err(Failure::Forbidden) => return OwnerTable::default(),
+                Ok(map) => return Some(map.and_then(|map| map.binary_data?.remove(key)).unwrap_or_default().0),
+                Err(Failure::Forbidden) => return None,
                 Err(Failure::Other) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
+    }
+
+    /// Reads the table. It is empty if reading is forbidden.
+    pub(crate) async fn load(&self) -> OwnerTable {
+        let Some(bytes) = self.read(KEY).await else { return OwnerTable::default() };
+        OwnerTable::decode(self.stored.lock().insert(bytes))
     }
 
     /// Writes the table whenever it changes while this replica leads. `holds_term` is checked before each write.
@@ -110,7 +122,7 @@ impl ClaimStore {
             let has_published = version.borrow_and_update().is_some();
             if leads && has_published {
                 let Ok(table) = worker.owner_table().await else { return };
-                let (bytes, is_whole) = table.encode(SIZE_MAX);
+                let (bytes, is_whole) = table.encode(SIZE_MAX.saturating_sub(self.state_bytes.load(Ordering::Relaxed)));
                 if was_whole && !is_whole {
                     tracing::warn!(
                         "--claims-configmap is full; a restart gives some hosts of the largest namespaces to their oldest claims"
@@ -145,12 +157,20 @@ impl ClaimStore {
         if self.stored.lock().as_ref() == Some(&contents) {
             return true;
         }
+        let result = self.write(KEY, contents.clone()).await;
+        // A write that timed out may have succeeded.
+        *self.stored.lock() = result.is_ok().then_some(contents);
+        !matches!(result, Err(Failure::Other))
+    }
+
+    pub(super) async fn write(&self, key: &str, contents: Vec<u8>) -> Result<(), Failure> {
         let Named { namespace, name } = &self.named;
         let metadata =
             ObjectMeta { namespace: Some(namespace.clone()), name: Some(name.clone()), ..ObjectMeta::default() };
-        let binary_data = Some(BTreeMap::from([(KEY.to_owned(), ByteString(contents.clone()))]));
+        let binary_data = Some(BTreeMap::from([(key.to_owned(), ByteString(contents))]));
         let map = ConfigMap { metadata, binary_data, ..ConfigMap::default() };
-        let by = PatchParams::apply("scalws-controller").force();
+        // With one manager, applying a key would remove the others.
+        let by = PatchParams::apply(&format!("scalws-controller-{key}")).force();
         let api = self.api();
         let params = PatchParams::default();
         let write = async {
@@ -160,9 +180,6 @@ impl ClaimStore {
                 result => result,
             }
         };
-        let result = self.call(write).await;
-        // A write that timed out may have succeeded.
-        *self.stored.lock() = result.is_ok().then_some(contents);
-        !matches!(result, Err(Failure::Other))
+        self.call(write).await.map(drop)
     }
 }

@@ -7,8 +7,9 @@ use std::sync::mpsc::Sender;
 use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use translate::webhook::{Lookup, References};
-use translate::{Change, HostOwner, OwnerTable};
+use translate::{Change, ClusterState, FleetName, HostOwner, OwnerTable, Translation};
 
+use super::safeguards::{SharedState, StoredState};
 use crate::fleets::Target;
 
 /// The result of a rescan.
@@ -39,6 +40,9 @@ pub(super) enum Command {
     Apply(Change),
     RestoreOwnerTable(OwnerTable, oneshot::Sender<()>),
     OwnerTable(oneshot::Sender<OwnerTable>),
+    RestoreState(Option<StoredState>, oneshot::Sender<()>),
+    Promote(Option<String>, oneshot::Sender<Vec<FleetName>>),
+    Snapshot(oneshot::Sender<(ClusterState, Translation)>),
     HostOwners(oneshot::Sender<Vec<HostOwner>>),
     LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
 }
@@ -54,6 +58,7 @@ pub struct WorkerHandle {
     pub(super) commands: Sender<Command>,
     pub(super) wake: Arc<OwnedFd>,
     pub(super) owner_table_version: watch::Receiver<Option<u64>>,
+    pub(super) shared_state: watch::Receiver<SharedState>,
 }
 
 impl WorkerHandle {
@@ -76,6 +81,21 @@ impl WorkerHandle {
     /// Applies the owner table that another replica has stored, and publishes the result.
     pub(crate) async fn restore_owner_table(&self, table: OwnerTable) -> Result<(), Stopped> {
         self.request(|reply| Command::RestoreOwnerTable(table, reply)).await
+    }
+
+    /// Applies the state that a leader has stored, and publishes the result. `None` means that there is no store.
+    pub(crate) async fn restore_state(&self, state: Option<StoredState>) -> Result<(), Stopped> {
+        self.request(|reply| Command::RestoreState(state, reply)).await
+    }
+
+    /// Releases the settings that are being tried or were rolled back, of one fleet or all. Returns those fleets.
+    pub(crate) async fn promote(&self, fleet: Option<String>) -> Result<Vec<FleetName>, Stopped> {
+        self.request(|reply| Command::Promote(fleet, reply)).await
+    }
+
+    /// Returns copies of the cluster state and its translation. They share their objects and bodies.
+    pub(crate) async fn snapshot(&self) -> Result<(ClusterState, Translation), Stopped> {
+        self.request(Command::Snapshot).await
     }
 
     pub(crate) async fn owner_table(&self) -> Result<OwnerTable, Stopped> {

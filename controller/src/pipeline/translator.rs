@@ -95,7 +95,8 @@ impl Translator {
         self.engine.cluster()
     }
 
-    pub(super) fn engine(&self) -> &Engine {
+    /// Returns the engine.
+    pub fn engine(&self) -> &Engine {
         &self.engine
     }
 
@@ -166,6 +167,7 @@ impl Translator {
         let failed = self.engine.cluster();
         let mut state = ClusterState::new(failed.settings().clone());
         let waiting = failed.waiting_objects().clone();
+        let mut kept = failed.kept_certificates.clone();
         let mut published = None;
         if let Some(before) = before {
             let untouched = failed.iter().filter(|object| !before.contains_key(&object.id()));
@@ -177,11 +179,18 @@ impl Translator {
             self.engine = Engine::new(state.settings().clone());
             self.restore_owner_table(&owners);
             self.engine.restore_waiting_objects(waiting.clone());
+            self.engine.restore_kept_certificates(kept.clone());
             self.engine.apply(objects);
             published = Some(self.engine.translation());
         }
         for change in changes.iter() {
             state.apply(change);
+            // The step may have failed before it saw that a Secret was deleted or repaired.
+            change
+                .object_id()
+                .filter(|id| id.kind() == ObjectKind::Secret)
+                .into_iter()
+                .for_each(|id| kept.remove(id.key()));
         }
         for replacement in self.search(&state) {
             state.apply(&replacement);
@@ -191,6 +200,7 @@ impl Translator {
         self.engine = Engine::new(state.settings().clone());
         self.restore_owner_table(&owners);
         self.engine.restore_waiting_objects(waiting);
+        self.engine.restore_kept_certificates(kept);
         // Each object has kept its limit. If all together take long, another restart would not help.
         let Some(whole) = self.attempt(puts(state.iter()), Some(Duration::MAX)) else {
             // Only the full translation panics, so keep the engine of a search.

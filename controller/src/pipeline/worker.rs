@@ -3,7 +3,9 @@
 //! There is no debounce timer. Changes that arrive during one step wait in the [`FairQueue`], so batching grows with
 //! load. The initial sync and a scan of a directory bypass it.
 
-use std::collections::{BTreeSet, HashSet};
+mod commands;
+
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::os::fd::{AsFd, OwnedFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -11,19 +13,20 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
+use k8s_openapi::jiff::Timestamp;
 use manifests::FileFinding;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
-use serde_json::{Value, json};
 use tokio::sync::{oneshot, watch};
-use translate::objects::NO_TIME;
 use translate::{Change, ClusterState, FleetName, NamespacedName, Object, ObjectId, ObjectKind, OwnerTable, Settings};
 
 use super::fair_queue::{FairQueue, Step};
-use super::handle::{Command, DebugView, Scan, WorkerHandle};
+use super::handle::{Command, Scan, WorkerHandle};
 use super::publisher::Publisher;
 use super::quarantine::Quarantine;
+use super::safeguards::Safeguards;
 use super::translator::Translator;
 use super::watchdog::Watchdog;
+use crate::changes::recorder::Recorder;
 use crate::deletion_guard::{DeletionGuard, SavedCounts};
 use crate::fleets::declared::Declared;
 use crate::report::Report;
@@ -46,6 +49,9 @@ pub struct Worker {
     source: Source,
     guard: DeletionGuard,
     saved_counts: SavedCounts,
+    safeguards: Safeguards,
+    /// The field managers of the changes that are not published yet.
+    managers: HashMap<ObjectId, String>,
     translator: Translator,
     publisher: Publisher,
     commands: Receiver<Command>,
@@ -101,6 +107,8 @@ impl Worker {
             guard: DeletionGuard::new(&source.parts(), saved_counts.load(), allow_empty),
             source,
             saved_counts,
+            safeguards: Safeguards::new(publisher.status()),
+            managers: HashMap::new(),
             translator: Translator::new(settings).for_cluster(is_cluster),
             publisher,
             commands,
@@ -118,7 +126,8 @@ impl Worker {
             fleet_services: HashSet::new(),
         };
         let owner_table_version = worker.owner_table_version.subscribe();
-        Ok((worker, WorkerHandle { commands: sender, wake, owner_table_version }))
+        let shared_state = worker.safeguards.subscribe();
+        Ok((worker, WorkerHandle { commands: sender, wake, owner_table_version, shared_state }))
     }
 
     /// Adds objects that are not from the source to the next publication.
@@ -167,9 +176,6 @@ impl Worker {
                 }
             }
             self.queued.extend(self.translator.quarantine.due());
-            if !self.queued.is_empty() {
-                self.publish(Vec::new(), Seen::at(woke));
-            }
             // Let pending deletion events arrive first, or the guard would take them for a suspicious list.
             if !self.waiting.is_empty() && !self.source.is_settling() {
                 let ticket = self.start_rescan(None);
@@ -177,6 +183,12 @@ impl Worker {
             }
             for part in self.guard.due(self.now_ms()) {
                 self.start_rescan(Some(part));
+            }
+            if !self.started.is_empty() || !self.scanned.is_empty() {
+                self.safeguards.review_soon();
+            }
+            if !self.queued.is_empty() || self.next_timer().is_some_and(|at| at <= Instant::now()) {
+                self.publish(Vec::new(), Seen::at(woke));
             }
             self.reply();
         }
@@ -209,11 +221,27 @@ impl Worker {
         }
     }
 
+    /// Returns when to publish even without changes, for a rollout, a kept class or a certificate that expires.
+    fn next_timer(&self) -> Option<Instant> {
+        if !self.published {
+            return None;
+        }
+        let step = self.safeguards.next_step_ms().map(|ms| self.created + Duration::from_millis(ms));
+        let expiry = self.certificate_expires_in().and_then(|left| Instant::now().checked_add(left));
+        step.into_iter().chain(expiry).min()
+    }
+
+    fn certificate_expires_in(&self) -> Option<Duration> {
+        let valid_until = self.translator.cluster().kept_certificates.valid_until()?;
+        Some(Duration::from_secs((valid_until + 1 - Timestamp::now().as_second()).try_into().unwrap_or(0)))
+    }
+
     fn wait(&self) -> std::io::Result<()> {
         let now = Instant::now();
         let list_again = self.guard.list_again_at().map(|ms| self.created + Duration::from_millis(ms));
         let next_step = (!self.backlog.is_idle()).then_some(now);
-        let times = [self.source.wake_at(), list_again, self.translator.quarantine.retry_at(), next_step];
+        let times =
+            [self.source.wake_at(), list_again, self.translator.quarantine.retry_at(), next_step, self.next_timer()];
         let timeout = times.into_iter().flatten().min().map(|at| {
             let left = at.saturating_duration_since(now);
             Timespec { tv_sec: left.as_secs().cast_signed(), tv_nsec: left.subsec_nanos().into() }
@@ -231,38 +259,6 @@ impl Worker {
         }
     }
 
-    fn handle(&mut self, command: Command) {
-        match command {
-            Command::Rescan(reply) => self.waiting.push(Waiter::Scan(reply)),
-            Command::CatchUp(reply) => self.waiting.push(Waiter::CatchUp(reply)),
-            Command::Apply(change) => self.queued.push(change),
-            Command::RestoreOwnerTable(table, reply) => {
-                self.restore_owner_table(&table);
-                let _ = reply.send(());
-            }
-            Command::OwnerTable(reply) => drop(reply.send(self.translator.cluster().owner_table().clone())),
-            Command::HostOwners(reply) => drop(reply.send(self.translator.engine().hosts())),
-            Command::LookUp(references, _permit, reply) => {
-                // The lookup only reads, so a panic on a tenant's request leaves the engine intact.
-                let look_up = AssertUnwindSafe(|| references.look_up(self.translator.engine()));
-                drop(reply.send(catch_unwind(look_up).ok().flatten()));
-            }
-            Command::Confirm(reply) => {
-                let passed = self.guard.confirm();
-                let seen = Seen::at(Instant::now());
-                let immediate = self.enqueue(passed, seen, true);
-                self.publish(immediate, seen);
-                self.scanned.push((self.backlog.position(), Waiter::Scan(reply)));
-            }
-            Command::Debug(view, reply) => {
-                let _ = reply.send(match view {
-                    DebugView::Objects => self.debug_objects(),
-                    DebugView::Config => self.publisher.fleets.debug_config(),
-                });
-            }
-        }
-    }
-
     fn now_ms(&self) -> u64 {
         u64::try_from(self.created.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
@@ -273,12 +269,18 @@ impl Worker {
         let mut passed = Vec::new();
         let mut versions = Vec::new();
         let mut oldest = Seen::at(started);
-        for Batch { part, observed, listed, findings, stored, seen } in batches {
+        for Batch { part, observed, listed, findings, stored, is_crd_deleted, managers, seen } in batches {
             versions.extend(stored);
+            if self.published {
+                self.managers.extend(managers);
+            }
             let before = passed.len();
             let observed = self.guard.observed(part, observed);
             let listed = listed.map(|listing| self.guard.listed(now, part, listing)).unwrap_or_default();
-            for (changes, is_listed) in [(observed, false), (listed, true)] {
+            for (mut changes, is_listed) in [(observed, false), (listed, true)] {
+                if self.published {
+                    self.safeguards.hold_deletions(&mut changes, is_crd_deleted, self.translator.engine());
+                }
                 passed.extend(self.enqueue(changes, seen.unwrap_or(Seen::at(started)), is_listed));
             }
             if passed.len() > before
@@ -345,10 +347,24 @@ impl Worker {
     /// Translates and publishes changes. The initial state is published even if it is empty.
     fn publish(&mut self, mut passed: Vec<Change>, seen: Seen) {
         self.publisher.report.update(|report| report.set_paused(self.guard.suspicion()));
-        if !self.guard.is_open() || (passed.is_empty() && self.queued.is_empty() && self.published) {
+        if !self.guard.is_open() {
             return;
         }
+        let edits = if self.published { &passed[..] } else { &[] };
+        let mut recorder = Recorder::new(edits, self.translator.cluster(), &mut self.managers);
+        self.safeguards.prepare(self.now_ms(), &mut passed, self.translator.engine());
         passed.append(&mut self.queued);
+        let has_work = !passed.is_empty() || !self.published || self.certificate_expires_in() == Some(Duration::ZERO);
+        let reloaded = if has_work { self.translate(passed, seen, &mut recorder) } else { None };
+        self.safeguards.published(self.translator.engine());
+        recorder.finish(&self.publisher.status());
+        if reloaded.is_some() {
+            self.process(reloaded, seen.at);
+        }
+    }
+
+    /// Returns the objects whose data the source has read again as a result.
+    fn translate(&mut self, passed: Vec<Change>, seen: Seen, recorder: &mut Recorder) -> Option<Batch> {
         // Push lag is meaningless for the initial sync and on a follower.
         let timed = self.published && self.publisher.report.read(Report::leads);
         if !self.published {
@@ -369,6 +385,7 @@ impl Worker {
         // Publishing the initial sync needs the most memory.
         drop(outcome.applied);
         for delta in outcome.deltas {
+            recorder.capture(&delta, &self.publisher.fleets);
             self.publisher.publish_timed(delta, timer.as_mut());
         }
         if !self.declared || changed.iter().any(Declared::depends_on_object) {
@@ -379,9 +396,7 @@ impl Worker {
         let references = self.translator.take_changed_references();
         let reloaded = self.source.review_data(self.translator.engine(), &changed, references);
         self.update_status_inputs(changed);
-        if reloaded.is_some() {
-            self.process(reloaded, seen.at);
-        }
+        reloaded
     }
 
     /// Updates what only status writes depend on. Runs after publishing, so that it does not delay the push.
@@ -396,6 +411,9 @@ impl Worker {
             self.fleet_services = addresses.keys().filter_map(|fleet| service_of(state, fleet)).collect();
             self.publisher.report.update(|report| report.set_addresses(addresses));
         }
+        if changed.is_empty() || changed.iter().any(|object| object.kind() != ObjectKind::EndpointSlice) {
+            self.publisher.report.update(|report| report.set_kept_certificates(&state.kept_certificates));
+        }
         changed.retain(|object| Stored::has_status(object.kind()));
         for part in changed.chunks(CHUNK) {
             self.publisher.report.update(|report| part.iter().for_each(|object| report.mark_published(object, state)));
@@ -407,24 +425,5 @@ impl Worker {
             Some(why) => Scan::Paused(why),
             None => Scan::Published(self.publisher.fleets.targets()),
         }
-    }
-
-    /// Lists the active objects without their contents, which may be secret.
-    fn debug_objects(&self) -> Value {
-        let objects: Vec<Value> = self
-            .translator
-            .cluster()
-            .iter()
-            .map(|object| {
-                let metadata = object.metadata();
-                json!({
-                    "ref": object.reference().to_string(),
-                    "uid": &*metadata.uid,
-                    "creationTimestamp": Some(metadata.creation_timestamp).filter(|created| *created != NO_TIME),
-                    "generation": metadata.generation,
-                })
-            })
-            .collect();
-        json!({ "objects": objects, "ignored": self.source.ignored(), "paused": self.guard.paused() })
     }
 }

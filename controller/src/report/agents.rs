@@ -11,6 +11,12 @@ use status::AgentState;
 use super::root_history::ServedEarlier;
 use super::version_times::VersionTimes;
 
+/// The UID of an agent, the version that it served, and a sample of its traffic.
+pub type AgentSample = (String, Version, proxy_api::traffic::TrafficSample);
+
+/// Why a proxy does not have the newest configuration during a trial.
+pub(crate) const WAITS_FOR_TRIAL: &str = "new settings of the fleet are being tried on other proxies, for at most 15 s";
+
 /// A running pod of a fleet's workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProxyPod {
@@ -108,7 +114,7 @@ impl Agent {
     }
 
     /// Returns the configured listeners that are not open.
-    pub(super) fn failed_listeners(&self) -> impl Iterator<Item = &NotLive> {
+    pub(crate) fn failed_listeners(&self) -> impl Iterator<Item = &NotLive> {
         const KIND: &str = "listener/";
         self.not_live
             .range(KIND.to_owned()..)

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use config::{Body, Kind, Resource, ResourceId, State};
+use config::{Body, CertificateName, Kind, Resource, ResourceId, State};
 use k8s_openapi::jiff::Timestamp;
-use status::{CertificateStatus, Expiry};
-use translate::{Delta, FleetName, ObjectId};
+use status::{CertificateStatus, Effect, EffectKind, Event, EventType, Expiry};
+use translate::{Delta, FleetName, KeptCertificates, ObjectId};
 
 use super::Report;
+use super::history::Entry;
 
 /// A certificate in a fleet.
 type Key = (FleetName, ResourceId);
@@ -47,6 +48,9 @@ pub(crate) struct Certificates {
     by_expiry: BTreeMap<i64, BTreeSet<Key>>,
     /// The wall clock at the last tick, in Unix seconds.
     now_s: i64,
+    /// The certificates that are served in place of an invalid Secret, with why that is invalid.
+    kept: BTreeMap<ResourceId, String>,
+    kept_version: u64,
 }
 
 impl Certificates {
@@ -108,6 +112,63 @@ impl Report {
             let not_after = format!("{:.0}", Timestamp::from_second(dates.not_after).unwrap_or(Timestamp::MAX));
             Some(CertificateStatus { not_after, secret: key.1.name.to_string(), state: self.certificates.state(dates) })
         })
+    }
+
+    /// Records which certificates are served in place of an invalid Secret.
+    pub(crate) fn set_kept_certificates(&mut self, kept: &KeptCertificates) {
+        if self.certificates.kept_version == kept.version() {
+            return;
+        }
+        let entry = |(secret, why): (&translate::NamespacedName, &str)| {
+            let name = CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() };
+            (ResourceId { kind: Kind::Certificate, name: name.to_name() }, why.to_owned())
+        };
+        let certificates = self.certificates.edit();
+        certificates.kept_version = kept.version();
+        let old = std::mem::replace(&mut certificates.kept, kept.iter().map(entry).collect());
+        let new = certificates.kept.iter().filter(|(id, why)| old.get(*id) != Some(*why));
+        let new: Vec<_> = new.map(|(id, _)| id.to_string()).collect();
+        for fleet in Vec::from_iter(self.proxies.fleets.keys().cloned()) {
+            self.mark_users_dirty(&fleet, &new);
+        }
+    }
+
+    /// Returns a Warning for each certificate of an object whose Secret has become invalid.
+    pub(super) fn kept_certificate_events(&self, object: &ObjectId) -> impl Iterator<Item = Event> {
+        let draft = if self.certificates.kept.is_empty() { None } else { self.objects.drafts.get(object) };
+        draft.into_iter().flat_map(|draft| &draft.resources).filter_map(|(_, id)| {
+            let message = format!(
+                "Secret {} is invalid: {}; its previous certificate is served until it expires or the controller restarts",
+                id.name,
+                self.certificates.kept.get(id)?
+            );
+            Some(Event { kind: EventType::Warning, reason: translate::reasons::CERTIFICATE_INVALID.to_owned(), message })
+        })
+    }
+
+    /// Describes the update of a Secret whose previous certificate is kept, which changes no configuration.
+    pub(crate) fn add_kept_certificate_effects(&self, secret: &translate::NamespacedName, entry: &mut Entry) {
+        let name = secret.to_string();
+        for id in self.certificates.kept.keys().filter(|id| id.name.as_str() == name) {
+            for fleet in self.proxies.fleets.keys() {
+                for user in self.objects.users.of(fleet, id) {
+                    entry.fleets.insert(fleet.clone());
+                    entry.add(&Effect {
+                        kind: EffectKind::Warning,
+                        fleet: fleet.to_string(),
+                        host: String::new(),
+                        object: user.to_string(),
+                        message: "invalid; the previous certificate is served".to_owned(),
+                    });
+                }
+            }
+        }
+    }
+
+    /// Returns the objects that get such a Warning.
+    pub(super) fn users_of_kept(&self) -> impl Iterator<Item = &ObjectId> {
+        let users = move |id| self.proxies.fleets.keys().flat_map(move |fleet| self.objects.users.of(fleet, id));
+        self.certificates.kept.keys().flat_map(users)
     }
 
     /// Returns the objects that are served with an expired certificate.

@@ -26,6 +26,7 @@ impl Report {
         Document {
             fleets: self.fleet_statuses(now_us),
             paused: self.objects.paused.clone(),
+            unconfirmed: self.objects.unconfirmed.clone(),
             files: files.collect(),
             ..Document::default()
         }
@@ -40,7 +41,8 @@ impl Report {
             let failed: BTreeSet<&String> = listed.chain(fleet.quarantined.keys()).collect();
             others.extend(failed.into_iter().flat_map(|resource| self.objects.users_of(name, resource)).cloned());
         }
-        others.extend(self.users_of_expired().chain(self.acme.troubled()).cloned());
+        others.extend(self.users_of_expired().chain(self.users_of_kept()).chain(self.acme.troubled()).cloned());
+        others.extend(self.objects.proxy_fleets.iter().filter(|fleet| self.is_stalled(fleet)).cloned());
         let mut refused = Vec::new();
         let mut partly = Vec::new();
         let mut warned = Vec::new();
@@ -57,8 +59,10 @@ impl Report {
             leading: self.leads(),
             leader: self.leader_address().map(str::to_owned),
             paused: self.objects.paused.clone(),
+            unconfirmed: self.objects.unconfirmed.clone(),
             fleets: self.fleet_statuses(now_us),
             stale_reason: None,
+            changes: self.recent_changes(now_us),
             objects: self.objects.drafts.len(),
             troubled: unserved + warned.len() + self.unreadable_files().count(),
             unserved,
@@ -111,6 +115,7 @@ impl Report {
                 epoch,
                 generation,
                 root: root.clone(),
+                rollout: self.rollout(fleet_name).cloned(),
                 agents: agents.collect(),
             }
         });
@@ -213,10 +218,11 @@ impl Report {
             let unusable = [reasons::SECRET_MISSING, reasons::CERTIFICATE_INVALID, reasons::CERTIFICATE_MISMATCH];
             finding.severity == Severity::Warning && unusable.contains(&finding.reason)
         });
+        let is_outdated = self.is_stalled(object) || self.kept_certificate_events(object).next().is_some();
         match draft.served {
             translate::Served::Refused => Served::Refused,
             _ if has_quarantined && routes.all(is_quarantined) => Served::Refused,
-            translate::Served::Full if !has_quarantined && !lacks_certificate => Served::Full,
+            translate::Served::Full if !has_quarantined && !lacks_certificate && !is_outdated => Served::Full,
             _ => Served::Partly,
         }
     }

@@ -61,6 +61,8 @@ impl Report {
             events.push(Event { kind: EventType::Warning, reason, message });
         }
         events.extend(self.certificates_of(object).filter_map(expired));
+        events.extend(self.kept_certificate_events(object));
+        events.extend(self.rollout_event(object));
         events.extend(self.acme_events(object));
         events.extend(self.file_events(object));
         events.extend(self.rejection_events(object));
@@ -113,8 +115,13 @@ mod tests {
         let explained = table.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
         let own =
             [LIVE, PARTLY_LIVE, NO_ADDRESS, PROVISIONING_FAILED, NOT_LIVE, QUARANTINED, EXPIRED, FAULT, UNREADABLE];
-        let reasons: BTreeSet<_> =
-            translate::reasons::ALL.iter().copied().chain(own).chain(super::super::acme::REASONS).collect();
+        let reasons: BTreeSet<_> = translate::reasons::ALL
+            .iter()
+            .copied()
+            .chain(own)
+            .chain(["RollingOut", "RolledBack", "RolledOut"])
+            .chain(super::super::acme::REASONS)
+            .collect();
         assert_eq!(explained.collect::<BTreeSet<_>>(), reasons);
     }
 }

@@ -105,6 +105,9 @@ impl FleetReport {
             return format!("the agent rejected the endpoints of {set}: {message}");
         }
         if self.state_of(agent, now_us) == AgentState::Lagging {
+            if self.is_trying && agent.applied != Some(self.version) {
+                return super::WAITS_FOR_TRIAL.to_owned();
+            }
             let what = if agent.applied == Some(self.version) { "endpoints" } else { "configuration" };
             return format!("the agent has not acknowledged the newest {what}");
         }
@@ -119,6 +122,7 @@ impl Report {
         if !self.leads() {
             return;
         }
+        self.check_history(now_us);
         let mut is_news = false;
         for (fleet_name, fleet) in &mut self.proxies.edit_silently().fleets {
             let mut agents = std::mem::take(&mut fleet.agents);
@@ -128,7 +132,8 @@ impl Report {
                 agent.members_pending_since_us = fleet.pending_since_us(agent, Lane::Members);
                 let state = fleet.state_of(agent, now_us);
                 let is_stuck = state != AgentState::Current;
-                if is_stuck && agent.last_health.0 == AgentState::Current {
+                let is_expected = fleet.is_trying && state == AgentState::Lagging;
+                if is_stuck && !is_expected && agent.last_health.0 == AgentState::Current {
                     let node = agent.node();
                     let why = fleet.stuck_reason(agent, now_us);
                     tracing::warn!(

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use config::{HostName, Kind, PoolName, ResourceId};
 use proxy_api::admin::NotLive;
-use status::{AgentLiveness, AgentState, BackendStatus, Liveness, Served, Why, display_name};
+use status::{AgentLiveness, AgentState, BackendStatus, Liveness, RolloutState, Served, Why, display_name};
 use translate::{
     BackendRef, Draft, FleetName, GatewayStatus, Members, NamespacedName, ObjectId, ObjectKind, ParentDraft,
 };
@@ -130,6 +130,8 @@ impl<'a> Requirements<'a> {
             Some(why)
         } else if applied == 0 && self.generation > 0 {
             Some("the proxy has not yet acknowledged a configuration from this leader".to_owned())
+        } else if applied < self.generation && self.fleet.is_trying {
+            Some(super::WAITS_FOR_TRIAL.to_owned())
         } else if applied < self.generation {
             Some(format!("the proxy runs generation {applied}; this version needs generation {}", self.generation))
         } else {
@@ -181,6 +183,12 @@ impl Report {
             let resources = &requirements.resources;
             let disabled = if draft.served == translate::Served::Refused {
                 Some("the controller rejected the object")
+            } else if let Some(rollout) = self.rollout_of(object).filter(|it| it.state != RolloutState::Complete) {
+                Some(if rollout.state.is_stalled() {
+                    "the last good settings are served"
+                } else {
+                    "the rollout is in progress"
+                })
             } else if self.is_superseded(object) {
                 Some("the newest version is invalid; the previous one is served")
             } else if resources.is_empty() && !is_indirect {
@@ -240,6 +248,7 @@ impl Report {
         message.extend(agent.unavailable_reason(now_us).map(|why| format!(" ({why})")));
         message.extend(lagging.by_ref().take(MAX_NAMED_AGENTS - 1).map(|(name, _)| format!(", {name}")));
         message.extend(lagging.next().map(|_| " and more"));
+        message.extend(fleet.is_trying.then(|| format!(": {}", super::WAITS_FOR_TRIAL)));
         Some(NotApplied::Lagging(message))
     }
 
@@ -361,6 +370,7 @@ impl Report {
             stale_reason,
             agents,
             backends: backends.collect(),
+            changes: Vec::new(),
         })
     }
 }

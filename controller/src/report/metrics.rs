@@ -41,6 +41,9 @@ struct Gauges {
     findings: Series<Count, 1>,
     refused: Series<Count, 3>,
     paused: Count,
+    unconfirmed: Count,
+    stalled: Series<Count, 2>,
+    last_change: Series<Gauge, 1>,
     certificates: Series<Count, 1>,
     certificate_expiries: Series<Gauge, 2>,
 }
@@ -63,6 +66,9 @@ impl Gauges {
             findings: registry.series("findings", ["reason"], "Current findings on objects and files", new),
             refused: registry.series("object_refused", ["object_kind", "object_namespace", "object_name"], &format!("1 for an object that the controller refuses to serve; at most {MAX_REFUSED_PER_NAMESPACE} per namespace and {MAX_REFUSED} in all"), new),
             paused: registry.add("updates_paused", &[], "1 while the mass-deletion guard has paused updates", new()),
+            unconfirmed: registry.add("deletions_unconfirmed", &[], "1 while a deleted class or CRD stays in effect until `scalwsctl confirm`", new()),
+            stalled: registry.series("rollout_stalled", ["fleet", "reason"], "1 while a fleet serves its last good settings, by reason: `RolledBack` or `SettingInvalid`", new),
+            last_change: registry.series("last_change_timestamp_seconds", ["kind"], "Unix time of the latest entry in `scalwsctl history` for a kind of object", Gauge::default),
             certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for \
                  each fleet, by state: `valid`, `expiring`, `expired`", new),
             certificate_expiries: registry.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("Unix time at which a served certificate expires, for the {MAX_EXPIRY_SERIES} that expire next and the {MAX_EXPIRY_SERIES} that expired last"), Gauge::default),
@@ -88,6 +94,19 @@ impl Gauges {
             refused.map(|(object, _)| object.clone()).collect::<Vec<_>>()
         }));
         self.paused.set(paused.into());
+        self.stalled.clear();
+        report.read(|report| {
+            self.unconfirmed.set(report.objects.unconfirmed.is_some().into());
+            for fleet in report.proxies.fleets.keys() {
+                let state = report.rollout(fleet).map(|rollout| rollout.state);
+                for stalled in [status::RolloutState::RolledBack, status::RolloutState::Rejected] {
+                    self.stalled.of([&fleet.to_string(), stalled.reason()]).set((state == Some(stalled)).into());
+                }
+            }
+            for (kind, second) in &report.history.latest {
+                self.last_change.of([kind]).set(*second);
+            }
+        });
         self.update_certificates(report);
         for target in fleets.targets() {
             let (name, Some(fleet)) = (target.fleet.to_string(), fleets.get(&target.fleet)) else { continue };

@@ -4,7 +4,8 @@
 //! and `status_targets`. They share one lock, [`SharedReport`], because a status must describe all of them at one
 //! moment.
 //! [`StatusView`] is the handle for readers. `rejections` records why a push was rejected, `health` rates agents and
-//! `liveness` rates objects. `gateway_status` turns that into the conditions of the Gateway API.
+//! `liveness` rates objects. `gateway_status` turns that into the conditions of the Gateway API. `history` lists the
+//! latest changes, and `rollouts` has the state of new fleet settings.
 
 pub(crate) mod acme;
 mod agent_events;
@@ -14,6 +15,7 @@ mod document;
 pub(crate) mod events;
 pub(crate) mod gateway_status;
 mod health;
+pub(crate) mod history;
 mod lag_history;
 mod liveness;
 pub(crate) mod metrics;
@@ -24,6 +26,7 @@ mod proxies;
 mod proxy_fleets;
 mod rejections;
 mod resource_users;
+mod rollouts;
 mod root_history;
 mod search;
 mod shared;
@@ -42,7 +45,8 @@ use push::server_session::Role;
 use translate::{Change, ClusterState, Delta, FleetName, ObjectId, ObjectKind, Served, Settings};
 
 use acme::AcmeHosts;
-pub use agents::{Agent, AgentEvent, ExpectedPods, ProxyPod, Rejection};
+pub(crate) use agents::WAITS_FOR_TRIAL;
+pub use agents::{Agent, AgentEvent, AgentSample, ExpectedPods, ProxyPod, Rejection};
 pub use objects::ObjectReport;
 pub use proxies::{FleetReport, ProxyReport, WorkloadPods};
 pub use shared::SharedReport;
@@ -81,6 +85,9 @@ pub struct Report {
     /// The status writer's view of the API server.
     status_targets: Tracked<StatusTargets>,
     ca_bundles: Tracked<CaBundleStatus>,
+    rollouts: Tracked<BTreeMap<FleetName, status::Rollout>>,
+    history: history::History,
+    leading_since_us: u64,
     /// This replica's role, or `None` without leader election.
     role: Tracked<Option<Role>>,
     /// Whether the proxies run on this machine, so that Gateways have the loopback address.
@@ -121,6 +128,7 @@ impl Report {
             + self.acme.revision()
             + self.status_targets.revision()
             + self.ca_bundles.revision()
+            + self.rollouts.revision()
             + self.role.revision()
     }
 
@@ -137,6 +145,7 @@ impl Report {
     /// Sets this replica's role. Time spent as a follower does not count as agent lag.
     pub fn set_role(&mut self, role: Role, now_us: u64) {
         if !self.leads() {
+            self.leading_since_us = now_us;
             for agent in self.proxies.edit().fleets.values_mut().flat_map(|fleet| fleet.agents.values_mut()) {
                 agent.connected_us = now_us;
             }
@@ -154,6 +163,21 @@ impl Report {
             None => tracing::info!("updates resumed"),
         }
         self.objects.edit().paused = paused;
+    }
+
+    /// Records which deleted classes and CRDs await confirmation.
+    pub(crate) fn set_unconfirmed(&mut self, first_and_why: Option<(ObjectId, String)>, now: history::Now) {
+        let (first, unconfirmed) = first_and_why.unzip();
+        if self.objects.unconfirmed == unconfirmed {
+            return;
+        }
+        if let Some((first, why)) = first.zip(unconfirmed.as_ref())
+            && self.objects.unconfirmed.is_none()
+        {
+            tracing::warn!(why, "a deletion awaits `scalwsctl confirm`");
+            self.record_unconfirmed(&first, why, now);
+        }
+        self.objects.edit().unconfirmed = unconfirmed;
     }
 
     /// Records applied changes, and those of their objects that are quarantined.

@@ -41,6 +41,7 @@ pub struct ObjectReport {
     pub(super) users: ResourceUsers,
     pub(super) proxy_fleets: BTreeSet<ObjectId>,
     pub(super) paused: Option<String>,
+    pub(super) unconfirmed: Option<String>,
 }
 
 /// Returns whether a draft is of a valid policy that no route uses. It has a draft only in a manifest directory.
@@ -79,6 +80,11 @@ impl ObjectReport {
     /// Returns why the mass-deletion guard has paused updates, if it has.
     pub fn paused(&self) -> Option<&str> {
         self.paused.as_deref()
+    }
+
+    /// Returns which deleted classes and CRDs await confirmation, if any do.
+    pub fn unconfirmed(&self) -> Option<&str> {
+        self.unconfirmed.as_deref()
     }
 
     /// Returns the number of active objects by kind and namespace.

@@ -58,6 +58,9 @@ pub struct FleetReport {
     pub(super) roots: root_history::RootHistory,
     /// Whether the fleet's pods are known.
     pub(super) has_expected_pods: bool,
+    /// Whether new settings are being tried, so that only the canaries get changes.
+    pub(super) is_trying: bool,
+    pub(super) samples: Vec<agents::AgentSample>,
 }
 
 impl FleetReport {

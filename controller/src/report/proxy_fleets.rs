@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use status::AgentState;
+use status::{AgentState, Rollout, RolloutState};
 use translate::FleetName;
 use translate::objects::{FleetCondition, ProxyFleetStatus, StuckAgent};
 
@@ -46,14 +46,22 @@ impl Report {
                 Ok(()) => condition("CABundlePublished", true, "Published", "the CA bundle ConfigMap is up to date"),
                 Err(why) => condition("CABundlePublished", false, "NotPublished", why),
             });
+            // The names are those of kstatus, which GitOps tools understand.
+            let rollout = self.rollout(&name).filter(|rollout| rollout.state != RolloutState::Complete);
+            let of_rollout = rollout.map(|Rollout { state, message }| {
+                condition(if state.is_stalled() { "Stalled" } else { "Reconciling" }, true, state.reason(), message)
+            });
             let live = match agent_summary.stuck_agents.first() {
+                _ if let Some(Rollout { state, message }) = rollout => {
+                    condition("Live", false, state.reason(), message)
+                }
                 Some(first) => condition("Live", false, "AgentsStuck", &format!("{}: {}", first.name, first.message)),
                 None if agent_summary.agents == 0 => {
                     condition("Live", false, "NoAgents", "the workload has no running pods")
                 }
                 None => condition("Live", true, "AgentsCurrent", "all proxies serve the current configuration"),
             };
-            let conditions = of_draft.chain(of_bundle).chain([live]).collect();
+            let conditions = of_draft.chain(of_bundle).chain([live]).chain(of_rollout).collect();
             Some((name, ProxyFleetStatus { observed_generation, conditions, ..agent_summary }))
         });
         statuses.collect()

@@ -54,9 +54,19 @@ impl SharedReport {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
+    /// Returns the wall clock together with [`SharedReport::now_us`].
+    pub(crate) fn now(&self) -> (Timestamp, u64) {
+        (Timestamp::now(), self.now_us())
+    }
+
     /// Sets this replica's role. Until the first call, the replica counts as the leader.
     pub fn set_role(&self, role: Role) {
         self.update(|report| report.set_role(role, self.now_us()));
+    }
+
+    /// Queues a sample for the fleet's rollout.
+    pub fn add_traffic_sample(&self, fleet: &FleetName, sample: super::agents::AgentSample) {
+        self.update(|report| report.add_traffic_sample(fleet, sample));
     }
 
     /// Replaces a fleet's expected pods.

@@ -112,7 +112,11 @@ impl Report {
         let targets = self.status_targets.edit_silently();
         let Some(target) = targets.all.get_mut(object) else { return };
         let both = target.stored.object.as_ref().zip(state.object(object));
-        target.is_translated = both.is_some_and(|(stored, known)| Arc::ptr_eq(stored, known) || stored == known);
+        // A ProxyFleet may be translated with its last good settings.
+        let is_fleet = object.kind() == ObjectKind::ProxyFleet;
+        target.is_translated = both.is_some_and(|(stored, known)| {
+            Arc::ptr_eq(stored, known) || stored == known || is_fleet && stored.metadata() == known.metadata()
+        });
         targets.mark_dirty(object);
     }
 

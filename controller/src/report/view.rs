@@ -82,13 +82,17 @@ impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Lazy<F> {
 impl Serialize for StatusView {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let head = self.report.read(|report| report.document(self.report.now_us()));
-        let mut document = serializer.serialize_struct("Document", 5)?;
+        let mut document = serializer.serialize_struct("Document", 6)?;
         document.serialize_field("fleets", &head.fleets)?;
         document.serialize_field("objects", &Lazy(|| self.object_statuses()))?;
         document.serialize_field("backends", &Lazy(|| self.backend_statuses()))?;
         match &head.paused {
             Some(paused) => document.serialize_field("paused", paused)?,
             None => document.skip_field("paused")?,
+        }
+        match &head.unconfirmed {
+            Some(unconfirmed) => document.serialize_field("unconfirmed", unconfirmed)?,
+            None => document.skip_field("unconfirmed")?,
         }
         document.serialize_field("files", &head.files)?;
         document.end()

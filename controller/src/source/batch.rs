@@ -22,6 +22,10 @@ pub struct Batch {
     pub findings: Vec<(PathBuf, Vec<FileFinding>)>,
     /// New versions of objects whose status the controller writes, or `None` for deleted ones.
     pub stored: Vec<(ObjectId, Option<Arc<Stored>>)>,
+    /// Whether the deletions in `observed` are caused by the deletion of their CRD.
+    pub is_crd_deleted: bool,
+    /// The field managers that wrote the changes in `observed`.
+    pub managers: Vec<(ObjectId, String)>,
     /// When the update arrived, if it was queued.
     pub seen: Option<Seen>,
 }

@@ -14,10 +14,10 @@ use super::gateway_patch::GatewayPatch;
 use super::patch::{self, Ownership};
 use super::queue::{Action, Key, Part, SECOND};
 use crate::fleets::Fleets;
-use crate::report::Report;
 use crate::report::events::{LIVE, PARTLY_LIVE};
 use crate::report::gateway_status::{APPLIED, StatusContext};
 use crate::report::status_targets::StatusTarget;
+use crate::report::{Report, WAITS_FOR_TRIAL};
 use crate::source::cluster::{Stored, Version};
 
 /// How long after a spec change a `Live` Event is still written. Half the default `--event-ttl`, so that a new leader
@@ -25,6 +25,8 @@ use crate::source::cluster::{Stored, Version};
 const LIVE_EVENT_WINDOW_S: i64 = 30 * 60;
 /// How long to wait for lagging proxies before naming them in `PartlyLive` or `scalws.io/Applied`.
 const PARTLY_LIVE_AFTER_US: u64 = 10 * SECOND;
+/// The longest trial of a fleet's settings, in seconds.
+const TRIAL_WINDOW_S: i64 = 15;
 /// The number of Event IDs kept per object; more than the number of reasons.
 const MAX_EVENTS_PER_OBJECT: usize = 64;
 
@@ -57,6 +59,15 @@ impl Snapshot<'_> {
     /// Returns whether the spec changed so recently that its way to the proxies is still reported.
     fn is_recent(&self, stored: &Stored) -> bool {
         self.time.as_second() - stored.spec_written_s < LIVE_EVENT_WINDOW_S
+    }
+
+    /// Returns whether to report the proxies that lack the object: after a wait, or for a change during a trial.
+    fn names_laggards(&self, object: &ObjectId, stored: &Stored) -> bool {
+        if self.report.waits_for_trial(object) {
+            // A trial changes the configuration of all other objects too.
+            return self.time.as_second() - stored.spec_written_s <= TRIAL_WINDOW_S;
+        }
+        self.awaited_us >= PARTLY_LIVE_AFTER_US
     }
 }
 
@@ -169,7 +180,7 @@ impl Plan {
             Object::Gateway(_) => {
                 // A stuck proxy must not cause a write for each of thousands of unchanged routes.
                 let is_awaited = snapshot.is_recent(stored) || !object.kind().is_route();
-                let names_laggards = is_awaited && snapshot.awaited_us >= PARTLY_LIVE_AFTER_US;
+                let names_laggards = is_awaited && snapshot.names_laggards(object, stored);
                 let Snapshot { desired, now_us, controller, .. } = *snapshot;
                 let context = StatusContext { desired, now_us, written: &current, names_laggards };
                 let status = report.gateway_status(object, &context);
@@ -221,7 +232,8 @@ impl Plan {
         if live == of {
             return write(note(LIVE, message));
         }
-        let partly = note(PARTLY_LIVE, format!("{message}; not on {}", lagging.join(", ")));
-        if snapshot.awaited_us >= PARTLY_LIVE_AFTER_US && is_new(&partly) { write(partly) } else { Action::Later }
+        let cause = if report.waits_for_trial(object) { format!(": {WAITS_FOR_TRIAL}") } else { String::new() };
+        let partly = note(PARTLY_LIVE, format!("{message}; not on {}{cause}", lagging.join(", ")));
+        if snapshot.names_laggards(object, stored) && is_new(&partly) { write(partly) } else { Action::Later }
     }
 }

@@ -76,6 +76,7 @@ impl Controller {
             registry: Arc::new(registry),
             worker: handle.clone(),
             page: false,
+            previews: Arc::new(tokio::sync::Semaphore::new(1)),
             confirm_command: "scalwsctl confirm --state S".to_owned(),
         };
         tokio::spawn(admin::serve(admin::bind(&socket).unwrap(), api.clone()));

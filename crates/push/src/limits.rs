@@ -26,6 +26,8 @@ pub const CONTENT: usize = MESSAGE - 64 * 1024;
 pub const HEARTBEAT_MS: u64 = 5_000;
 /// Range of heartbeat intervals that a controller can use. Agents also accept longer ones.
 pub const HEARTBEAT_RANGE_MS: (u64, u64) = (100, 5_000);
+/// Heartbeat interval while an agent is asked for samples of its traffic.
+pub const SAMPLE_MS: u64 = 500;
 /// Number of missed heartbeats after which a stream is closed.
 pub const MISSES: u64 = 3;
 /// Base timeout of a push. It restarts whenever the connection accepts a chunk.

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use proto::v1;
+use proto::v1::{HostTraffic, StatusCount, Traffic};
 use proxy_api::Digest;
+use proxy_api::traffic::{Clients, TrafficSample};
 
 use crate::Prefix;
 #[cfg(feature = "server")]
@@ -91,4 +93,31 @@ pub(crate) fn to_agent(message: v1::controller_message::Message) -> v1::Controll
 
 pub(crate) fn to_controller(message: v1::agent_message::Message) -> v1::AgentMessage {
     v1::AgentMessage { message: Some(message), ..Default::default() }
+}
+
+/// Converts a traffic sample to the protobuf type.
+pub(crate) fn traffic(sample: TrafficSample) -> Traffic {
+    let host = |(name, Clients { namespace, seen, failed })| HostTraffic { name, namespace, seen, failed };
+    let status = |(status, requests): (u16, u64)| StatusCount { status: status.into(), requests };
+    Traffic {
+        hosts: sample.hosts.into_iter().map(host).collect(),
+        statuses: sample.statuses.into_iter().map(status).collect(),
+    }
+}
+
+/// Validates a traffic sample.
+#[cfg(feature = "server")]
+pub(crate) fn traffic_sample(traffic: Traffic) -> Result<TrafficSample, ProtocolError> {
+    // RFC 1035 section 2.3.4.
+    if traffic.hosts.len() > TrafficSample::HOSTS_MAX
+        || traffic.hosts.iter().any(|host| host.name.len().max(host.namespace.len()) > 255)
+    {
+        return Err(ProtocolError("a traffic sample exceeds its limits"));
+    }
+    let host = |HostTraffic { name, namespace, seen, failed }| (name, Clients { namespace, seen, failed });
+    let status = |StatusCount { status, requests }| (status.min(999) as u16, requests);
+    Ok(TrafficSample {
+        hosts: traffic.hosts.into_iter().map(host).collect(),
+        statuses: traffic.statuses.into_iter().map(status).collect(),
+    })
 }

@@ -14,6 +14,9 @@ pub struct FleetStatus {
     pub generation: u64,
     /// The abbreviated root digest.
     pub root: String,
+    /// The latest change to the fleet's settings, if there was one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<crate::Rollout>,
     /// The agents, sorted by name.
     pub agents: Vec<AgentStatus>,
 }

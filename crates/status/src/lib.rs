@@ -8,12 +8,16 @@
 //! | `GET /v1/search?q=TEXT` | [`SearchResults`] |
 //! | `GET /v1/owners` | a list of [`OwnerStatus`], which grows with the cluster |
 //! | `GET /v1/hosts/NAME` | [`Excerpts`], or 503 when they changed while they were read |
+//! | `GET /v1/history?fleet=&namespace=&host=&object=` | a list of [`ChangeRecord`] |
+//! | `POST /v1/diff` with a list of objects | [`Diff`], or 422 with a [`Failure`] |
+//! | `POST /v1/promote?fleet=` | a list of the fleets whose settings were released |
 //! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitResponse`]: 200 live, 408 timeout, 409 updates paused |
 //!
-//! A follower responds to the last five with 421 and a [`Failure`]. In responses, missing keys take their default and
+//! A follower responds to all but the first two with 421 and a [`Failure`]. In responses, missing keys take their default and
 //! unknown keys are ignored, so that adjacent releases are compatible.
 
 mod certificate;
+mod change;
 mod fleet;
 mod host;
 mod object;
@@ -23,6 +27,7 @@ mod wait;
 use serde::{Deserialize, Serialize};
 
 pub use certificate::{AcmeState, AcmeStatus, CertificateStatus, Expiry};
+pub use change::{ChangeRecord, Diff, Effect, EffectKind, Rollout, RolloutState};
 pub use fleet::{AgentState, AgentStatus, FleetStatus, RefusedStatus};
 pub use host::{Excerpt, Excerpts, display_name, hostnames_admit};
 pub use object::{
@@ -51,6 +56,9 @@ pub struct Document {
     /// Why the mass-deletion guard has paused updates, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paused: Option<String>,
+    /// The deleted classes and CRDs whose routes stay until an operator confirms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unconfirmed: Option<String>,
     /// Files with findings.
     pub files: Vec<FileStatus>,
 }
@@ -69,6 +77,11 @@ pub struct Overview {
     /// Why the mass-deletion guard has paused updates, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paused: Option<String>,
+    /// The deleted classes and CRDs whose routes stay until an operator confirms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unconfirmed: Option<String>,
+    /// The changes of the last ten minutes without their effects, oldest first; at most 50.
+    pub changes: Vec<ChangeRecord>,
     /// Why the controller may be missing changes: a watch is failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale_reason: Option<String>,

@@ -137,6 +137,9 @@ pub struct Why {
     pub agents: Vec<AgentLiveness>,
     /// The Service ports that the object routes to.
     pub backends: Vec<BackendStatus>,
+    /// The latest changes that concern the object, oldest first. `scalwsctl why` adds them from `GET /v1/history`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<crate::ChangeRecord>,
 }
 
 /// The liveness of an object on one agent.

@@ -57,7 +57,11 @@ pub struct WaitResponse {
     /// Agents that `live` does not cover, because they are disconnected and have no ready pod.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
-    /// Set if the mass-deletion guard has paused updates.
+    /// Why the settings of the selected ProxyFleets were rolled back or rejected, by fleet. `live` is then about the last
+    /// good ones.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub rolled_back: BTreeMap<String, String>,
+    /// Set if the mass-deletion guard has paused updates, or a selected class or kind awaits confirmation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paused: Option<Paused>,
 }

@@ -177,6 +177,7 @@ impl Pair {
                     }
                     Some(AgentInput::MembersApplied { seq, root: self.volume.members.root() })
                 }
+                Effect::SampleTraffic => Some(AgentInput::Traffic(Default::default())),
                 Effect::Welcomed { .. } | Effect::LeaderUnsure => None,
                 Effect::Close(close) => {
                     if close == Close::EpochRejected {

@@ -9,7 +9,7 @@ use translate::Object;
 
 use super::manifests::Objects;
 
-pub(crate) const KINDS: [&str; 5] = ["Ingress", "IngressClass", "Service", "EndpointSlice", "Secret"];
+pub(crate) const KINDS: [&str; 6] = ["ProxyFleet", "Ingress", "IngressClass", "Service", "EndpointSlice", "Secret"];
 
 #[derive(Debug)]
 struct Stored {
@@ -97,7 +97,7 @@ impl Api {
 
 fn item(stored: &Stored) -> Item {
     let ObjectVersion { key, uid, version } = trace(&stored.object, stored.uid, stored.version);
-    Item { key, uid, version, written: None, stored: None, object: Ok(Arc::clone(&stored.object)) }
+    Item { key, uid, version, written: None, writer: None, stored: None, object: Ok(Arc::clone(&stored.object)) }
 }
 
 fn trace(object: &Object, uid: u64, version: u64) -> ObjectVersion {

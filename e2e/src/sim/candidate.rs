@@ -1,7 +1,10 @@
 //! A candidate is one controller process, built from the production election and pipeline code.
 
+use std::sync::Arc;
+
 use controller::leader::election::{Effect, ElectionState, Elector, Evidence, Input, Moment, Settings};
 use controller::leader::leadership::PromotionBarrier;
+use controller::pipeline::StoredState;
 use controller::report::AgentEvent;
 use push::server_session::{Event, Role};
 use testkit::Rng;
@@ -27,6 +30,8 @@ pub(crate) struct Context<'a> {
     pub(crate) lease: &'a mut Lease,
     pub(crate) api: &'a Api,
     pub(crate) ledger: &'a mut Ledger,
+    pub(crate) store: &'a mut StoredState,
+    pub(crate) proxy_pods: &'a [Arc<str>],
     pub(crate) rng: &'a mut Rng,
     pub(crate) faults: Faults,
     /// Whether the Lease can be reached.
@@ -132,10 +137,17 @@ impl Candidate {
     pub(crate) fn turn(&mut self, context: &mut Context, saved: &mut SavedCounts) -> bool {
         let mut busy = self.elect(context);
         let own_ms = context.moment.ms;
+        self.pipeline.set_environment(&self.role, context.proxy_pods);
+        if self.role != Role::Leading {
+            self.pipeline.restore(own_ms, context.store);
+        }
         let (heard, outs) = self.watches.turn(context.now, own_ms, context.api, context.rng);
         busy |= heard;
         if let Some(new) = self.pipeline.take(own_ms, outs) {
             *saved = new;
+        }
+        if self.role == Role::Leading && context.reachable {
+            self.pipeline.store(context.store);
         }
         for part in self.pipeline.due(own_ms) {
             self.watches.ask(own_ms, Some(part), context.rng);
@@ -234,7 +246,9 @@ impl Candidate {
     }
 
     /// Handles a session event as the production handler does.
-    pub(crate) fn event(&mut self, fleet: &FleetName, agent: &str, event: Event) {
+    pub(crate) fn event(&mut self, fleet: &FleetName, agent: &str, session: u64, event: Event) {
+        let report = &self.pipeline.publisher.report;
+        let record = |event| report.record(fleet, agent, event);
         match event {
             Event::EpochReported(epoch) => {
                 if epoch > self.reported.0 {
@@ -245,18 +259,19 @@ impl Candidate {
             Event::Quarantined { leaves, .. } => {
                 self.pipeline.publisher.quarantine(fleet, agent, &leaves);
             }
-            Event::Applied { version, root, not_live, .. } => {
-                self.pipeline.publisher.report.record(fleet, agent, AgentEvent::Applied { version, root, not_live });
+            Event::Applied { version, root, not_live, .. } => record(AgentEvent::Applied { version, root, not_live }),
+            Event::Hello(facts) => {
+                record(AgentEvent::Hello { session, uid: agent.to_owned(), scalwsd_version: facts.scalwsd_version });
             }
-            Event::Hello(_)
-            | Event::Refused { .. }
-            | Event::Welcomed
+            Event::Welcomed => record(AgentEvent::Welcomed { session }),
+            Event::HeartbeatReply { proxy_down } => record(AgentEvent::HeartbeatReply { proxy_down }),
+            Event::Traffic { applied, sample } => report.add_traffic_sample(fleet, (agent.to_owned(), applied, sample)),
+            Event::Closed(_) => record(AgentEvent::Disconnected { session, why: String::new(), silent: false }),
+            Event::Refused { .. }
             | Event::Overdue { .. }
             | Event::MembersCurrent { .. }
             | Event::MembersRefused { .. }
-            | Event::MembersStillRefused(_)
-            | Event::HeartbeatReply { .. }
-            | Event::Closed(_) => {}
+            | Event::MembersStillRefused(_) => {}
         }
     }
 

@@ -1,8 +1,10 @@
 //! The simulated control plane consists of the controller pods, the Lease and the API server.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use controller::leader::election::Evidence;
+use controller::pipeline::StoredState;
 use push::server_session::Role;
 use testkit::Rng;
 
@@ -13,6 +15,7 @@ use super::faults::Faults;
 use super::lease::Lease;
 use super::ledger::Ledger;
 use super::manifests::Objects;
+use super::node::Node;
 use super::pipeline::SavedCounts;
 
 /// Clock rates in percent whose ratio stays within that of the lease duration to the renew deadline.
@@ -34,6 +37,10 @@ pub(crate) struct Control {
     pub(crate) lease: Lease,
     pub(crate) api: Api,
     pub(crate) ledger: Ledger,
+    /// The ConfigMap with the last good settings.
+    store: StoredState,
+    /// The names of the second fleet's pods.
+    proxy_pods: Vec<Arc<str>>,
     rates: (u64, u64),
     born: u64,
 }
@@ -51,9 +58,15 @@ impl Control {
             lease: if rng.one_in(4) { Lease::default() } else { Lease::made() },
             api: Api::default(),
             ledger: Ledger::default(),
+            store: StoredState::default(),
+            proxy_pods: Vec::new(),
             rates: if rng.one_in(2) { ALIKE } else { ANY },
             born: 0,
         }
+    }
+
+    pub(crate) fn set_pods(&mut self, nodes: &[Node]) {
+        self.proxy_pods = nodes.iter().filter(|node| node.fleet == 1).map(|node| Arc::clone(&node.name)).collect();
     }
 
     pub(crate) fn get_mut(&mut self, number: u64) -> Option<&mut Candidate> {
@@ -145,6 +158,8 @@ impl Control {
                 lease: &mut self.lease,
                 api: &self.api,
                 ledger: &mut self.ledger,
+                store: &mut self.store,
+                proxy_pods: &self.proxy_pods,
                 rng,
                 faults,
                 reachable: now >= pod.cut_until,

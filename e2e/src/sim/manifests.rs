@@ -16,6 +16,8 @@ pub(crate) const NAMESPACES: [[&str; 2]; 2] = [["a-1", "a-2"], ["b-1", "b-2"]];
 pub(crate) const DEADLY: &str = "deadly";
 /// A Service whose routes the simulated proxy cannot build.
 pub(crate) const UNBUILT: &str = "unbuilt";
+/// With this blocked user agent, the simulated proxy denies every request.
+pub(crate) const HARMFUL: &str = "harmful";
 /// The Ingress in each namespace that is never deleted.
 pub(crate) const KEPT: &str = "kept";
 
@@ -37,6 +39,7 @@ pub(crate) fn settings() -> Settings {
 pub(crate) fn first() -> Objects {
     let mut objects = Objects::new();
     put(&mut objects, class());
+    block_user_agent(&mut objects, "old-bot");
     for (fleet, namespaces) in NAMESPACES.iter().enumerate() {
         for namespace in namespaces {
             put(&mut objects, service(namespace, "kept"));
@@ -88,6 +91,23 @@ pub(crate) fn edit(rng: &mut Rng, objects: &mut Objects, poison: bool, mark: &mu
         };
         put(objects, value);
     }
+}
+
+/// Changes the settings of the second fleet.
+pub(crate) fn block_user_agent(objects: &mut Objects, pattern: &str) {
+    let fleet = &fleets()[1];
+    let spec =
+        json!({"workload": {"kind": "Deployment", "name": "proxies"}, "settings": {"blockedUserAgents": [pattern]}});
+    let metadata = json!({"namespace": fleet.namespace, "name": fleet.name});
+    put(objects, json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": metadata, "spec": spec}));
+}
+
+/// Adds an Ingress that kills the proxies of the second fleet.
+pub(crate) fn add_deadly(objects: &mut Objects) {
+    let mut ingress = kept(1, NAMESPACES[1][0], 0);
+    ingress["metadata"]["name"] = DEADLY.into();
+    ingress["spec"]["rules"][0]["http"]["paths"] = json!([path("/deadly", DEADLY)]);
+    put(objects, ingress);
 }
 
 /// Changes only the members of the kept Service.

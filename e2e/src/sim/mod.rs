@@ -15,6 +15,7 @@ mod manifests;
 mod node;
 mod pipeline;
 mod proxy;
+mod rollouts;
 mod scenarios;
 mod watches;
 
@@ -31,11 +32,12 @@ use faults::Faults;
 use manifests::Objects;
 use node::Node;
 use proxy::Readings;
+pub use rollouts::Disruption;
 
 /// Messages that a link holds before the sender waits.
 const LINK: usize = 12;
 
-/// A cluster of two fleets with two pods each, and two or three controllers.
+/// A cluster of two fleets with two and four pods, and two or three controllers.
 pub struct Simulation {
     now: u64,
     rng: Rng,
@@ -122,7 +124,7 @@ impl Simulation {
         let mut rng = Rng::new(seed);
         let faults = Faults::of(&mut rng);
         let mut readings = Readings::default();
-        let nodes = (0..4).map(|number| Node::new(number / 2, number, &mut readings)).collect();
+        let nodes = (0..6).map(|number| Node::new(usize::from(number >= 2), number, &mut readings)).collect();
         let poison = rng.one_in(3);
         let objects = manifests::first();
         let now = 1_000;
@@ -140,6 +142,10 @@ impl Simulation {
             self.inject_faults();
             if self.rng.one_in(6) {
                 self.edit(self.poison);
+            }
+            if self.rng.one_in(150) {
+                let user_agent = *self.rng.pick(&[manifests::HARMFUL, "old-bot", "new-bot"]);
+                manifests::block_user_agent(&mut self.objects, user_agent);
             }
             self.turn();
         }
@@ -200,6 +206,7 @@ impl Simulation {
 
     /// Runs one turn and returns whether anything happened.
     fn turn(&mut self) -> bool {
+        self.control.set_pods(&self.nodes);
         let mut busy = self.control.turn(self.now, &mut self.rng, self.faults, &self.objects);
         for at in 0..self.nodes.len() {
             busy |= self.turn_node(at);
@@ -226,6 +233,13 @@ impl Simulation {
         let (now, faults, forgot) = (*now, *faults, control.lease.forgot);
         let node = &mut nodes[at];
         let fleet = node.fleet_name();
+        for mut stream in std::mem::take(&mut node.closed) {
+            let Some(candidate) = control.get_mut(stream.controller) else { continue };
+            let input = server_session::Input::Ended(server_session::Close::Silent);
+            for event in candidate.pipeline.with(&fleet, |fleet| stream.server.step(now, input, fleet)) {
+                candidate.event(&fleet, &node.name, stream.session, event);
+            }
+        }
         let Some(stream) = &mut node.stream else { return false };
         let Some(candidate) = control.get_mut(stream.controller) else {
             let wait = rng.below(300);
@@ -270,7 +284,7 @@ impl Simulation {
         events.extend(step(candidate, &mut stream.server, server_session::Input::FleetChanged));
         let beyond = events.iter().filter(|event| matches!(event, server_session::Event::EpochReported(_))).count();
         for event in events {
-            candidate.event(&fleet, &node.name, event);
+            candidate.event(&fleet, &node.name, stream.session, event);
         }
         control.ledger.overtaken += beyond as u64;
         if let Some(epoch) = acts {
@@ -362,7 +376,13 @@ impl Simulation {
                 return Some(format!("{difference} ({})", node.describe()));
             }
         }
-        let objects: Vec<_> = self.objects.values().cloned().map(translate::Change::Put).collect();
+        if leader.pipeline.rollout().is_progressing() {
+            return Some("the rollout has not ended".to_owned());
+        }
+        // After a rollback, the leader translates other settings than those of the API server.
+        let mut objects = self.objects.clone();
+        objects.extend(leader.pipeline.active_fleet().map(|fleet| (fleet.reference(), fleet)));
+        let objects: Vec<_> = objects.into_values().map(translate::Change::Put).collect();
         // Followers too. They may have seen the claims for a host in another order, and so have another owner table.
         let differs = |candidate: &Candidate| {
             let difference = candidate.pipeline.differs_from_cold_start(objects.clone())?;

@@ -31,6 +31,8 @@ const COMPACTION_MS: u64 = 400;
 /// A stream to one of the controllers, with the session at its other end.
 pub(crate) struct Stream {
     pub(crate) controller: u64,
+    /// Identifies the session in the report.
+    pub(crate) session: u64,
     pub(crate) server: ServerSession,
     /// On their way to the agent.
     pub(crate) down: VecDeque<ControllerMessage>,
@@ -58,6 +60,8 @@ pub(crate) struct Node {
     volume: Volume,
     pub(crate) proxy: Proxy,
     pub(crate) stream: Option<Stream>,
+    /// The closed streams whose controller has yet to notice.
+    pub(crate) closed: Vec<Stream>,
     completions: VecDeque<(u64, Input)>,
     /// The running compaction's completion time and content.
     compaction: Option<(u64, proxy_api::Lines)>,
@@ -104,6 +108,7 @@ impl Node {
             volume: Volume::default(),
             proxy: Proxy::default(),
             stream: None,
+            closed: Vec::new(),
             completions: VecDeque::new(),
             compaction: None,
             compactions: 0,
@@ -158,7 +163,8 @@ impl Node {
     pub(crate) fn cut(&mut self, now: u64, wait: u64, rng: &mut Rng, faults: Faults, readings: &mut Readings) {
         self.waiting = None;
         self.connect_at = now + wait;
-        if self.stream.take().is_some() {
+        if let Some(stream) = self.stream.take() {
+            self.closed.push(stream);
             self.feed(now, Event::Disconnected, rng, faults, readings);
         }
     }
@@ -166,7 +172,8 @@ impl Node {
     /// Restarts the agent on its volume.
     pub(crate) fn crash(&mut self, now: u64, rng: &mut Rng, readings: &mut Readings) {
         self.boots += 1;
-        (self.stream, self.waiting) = (None, None);
+        self.closed.extend(self.stream.take());
+        self.waiting = None;
         self.completions.clear();
         if let Some((_, content)) = self.compaction.take() {
             // Leave a partial file.
@@ -309,6 +316,7 @@ impl Node {
         };
         self.stream = Some(Stream {
             controller,
+            session: now,
             server,
             down: VecDeque::new(),
             up: VecDeque::new(),
@@ -343,6 +351,7 @@ impl Node {
                 (Output::Send(message), Some(stream)) if !stream.dead_link => {
                     faults.carry(rng, &mut stream.up, message)
                 }
+                (Output::SampleTraffic, _) => self.agent.handle(Event::Traffic(self.proxy.traffic())),
                 (Output::LeaderUnsure, Some(stream)) => stream.leaves_at = Some(now + rng.below(500)),
                 (Output::Close(close), Some(stream)) => stream.close = Some(close),
                 _ => {}
@@ -432,7 +441,8 @@ impl Node {
             Effect::Report(_) => return,
             Effect::Fatal(_) => {
                 // The process exits and its supervisor restarts it.
-                (self.stream, self.waiting) = (None, None);
+                self.closed.extend(self.stream.take());
+                self.waiting = None;
                 self.starts_at = Some(now + 500);
                 return;
             }

@@ -1,17 +1,22 @@
-//! The pipeline passes watch events through the mass-deletion guard and translation to the fleets.
+//! The pipeline passes watch events through the mass-deletion guard, the rollouts and translation to the fleets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use controller::deletion_guard::{Baseline, DeletionGuard};
 use controller::fleets::convert;
-use controller::pipeline::{Publisher, Translator};
+use controller::fleets::declared::Declared;
+use controller::pipeline::{Publisher, Safeguards, StoredState, Translator};
+use controller::report::ProxyPod;
 use controller::source::Listing;
 use controller::source::cluster::Output;
 use proxy_api::Key;
 use proxy_api::digest::leaf;
 use push::fleet::Fleet;
-use translate::{Change, Engine, FleetName};
+use push::server_session::Role;
+use status::RolloutState;
+use translate::{Change, Engine, FleetName, Object};
 
 use super::{api, manifests};
 
@@ -22,15 +27,25 @@ pub(crate) struct Pipeline {
     pub(crate) publisher: Publisher,
     gates: DeletionGuard,
     translator: Translator,
+    safeguards: Safeguards,
     published: bool,
+    /// What was last passed to the report and the safeguards.
+    role: Option<Role>,
+    pods: Vec<Arc<str>>,
+    restored: Option<StoredState>,
 }
 
 impl Pipeline {
     pub(crate) fn new(saved_counts: &SavedCounts) -> Pipeline {
         let before =
             |kind: &str| Baseline { objects: saved_counts.get(kind).copied().unwrap_or(0), ..Baseline::default() };
+        let publisher = Publisher::new(manifests::fleets(), 0, &mut Default::default());
         Pipeline {
-            publisher: Publisher::new(manifests::fleets(), 0, &mut Default::default()),
+            safeguards: Safeguards::new(publisher.status()),
+            publisher,
+            role: None,
+            pods: Vec::new(),
+            restored: None,
             gates: DeletionGuard::new(&api::KINDS, before, false),
             translator: Translator::new(manifests::settings()),
             published: false,
@@ -55,19 +70,68 @@ impl Pipeline {
                 Output::Stored(_) | Output::Synced(_) => {}
             }
         }
-        self.publish(passed)
+        self.publish(own_ms, passed)
     }
 
-    fn publish(&mut self, passed: Vec<Change>) -> Option<SavedCounts> {
-        if !self.gates.is_open() || (passed.is_empty() && self.published) {
+    fn publish(&mut self, own_ms: u64, mut passed: Vec<Change>) -> Option<SavedCounts> {
+        if !self.gates.is_open() {
             return None;
         }
-        let saved_counts = (!std::mem::replace(&mut self.published, true)).then(|| self.gates.objects().by_kind());
-        let outcome = self.translator.apply(passed);
-        assert!(outcome.faults.is_empty(), "the engine panicked on {:?}", outcome.faults);
-        self.publisher.changed(&outcome.applied, &outcome.faults);
-        outcome.deltas.into_iter().for_each(|delta| self.publisher.publish(delta));
-        saved_counts
+        self.safeguards.prepare(own_ms, &mut passed, self.translator.engine());
+        let is_first = !std::mem::replace(&mut self.published, true);
+        if is_first || !passed.is_empty() {
+            let outcome = self.translator.apply(passed);
+            assert!(outcome.faults.is_empty(), "the engine panicked on {:?}", outcome.faults);
+            self.publisher.changed(&outcome.applied, &outcome.faults);
+            outcome.deltas.into_iter().for_each(|delta| self.publisher.publish(delta));
+            self.publisher.fleets.declare(Declared::of(self.translator.cluster()));
+        }
+        self.safeguards.published(self.translator.engine());
+        is_first.then(|| self.gates.objects().by_kind())
+    }
+
+    /// Passes the role and the pods of the second fleet to the report.
+    pub(crate) fn set_environment(&mut self, role: &Role, pods: &[Arc<str>]) {
+        if self.role.as_ref() != Some(role) {
+            self.role = Some(role.clone());
+            self.restored = None;
+            self.publisher.report.set_role(role.clone());
+        }
+        if self.pods != pods {
+            self.pods = pods.to_vec();
+            let pods = pods.iter().map(|pod| (pod.to_string(), ProxyPod { ready: true, ..ProxyPod::default() }));
+            self.publisher.report.set_expected_pods(&manifests::fleets()[1], pods.collect());
+        }
+    }
+
+    /// Takes what the leader has stored, as a follower does.
+    pub(crate) fn restore(&mut self, own_ms: u64, store: &StoredState) {
+        if self.restored.as_ref() != Some(store) {
+            self.restored = Some(store.clone());
+            let confirmed = self.safeguards.restore(Some(store.clone()));
+            if self.published {
+                self.publish(own_ms, confirmed);
+            }
+        }
+    }
+
+    pub(crate) fn store(&self, store: &mut StoredState) {
+        if let Some(state) = &self.safeguards.subscribe().borrow().state {
+            store.clone_from(state);
+        }
+    }
+
+    /// Returns the state of the second fleet's rollout.
+    pub(crate) fn rollout(&self) -> RolloutState {
+        self.publisher
+            .report
+            .read(|report| report.rollout(&manifests::fleets()[1]).map(|it| it.state))
+            .unwrap_or_default()
+    }
+
+    /// Returns the ProxyFleet as it is translated.
+    pub(crate) fn active_fleet(&self) -> Option<Arc<Object>> {
+        self.translator.cluster().iter().find(|object| matches!(***object, Object::ProxyFleet(_))).cloned()
     }
 
     /// The kinds that have to be listed again now.
@@ -75,9 +139,9 @@ impl Pipeline {
         self.gates.due(own_ms)
     }
 
-    /// Returns the local time of the next relist.
+    /// Returns the local time of the next relist or step of a rollout.
     pub(crate) fn next_own_ms(&self) -> Option<u64> {
-        self.gates.list_again_at()
+        self.gates.list_again_at().into_iter().chain(self.safeguards.next_step_ms()).min()
     }
 
     pub(crate) fn with<T>(&self, fleet: &FleetName, step: impl FnOnce(&mut Fleet) -> T) -> T {

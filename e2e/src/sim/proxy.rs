@@ -8,10 +8,11 @@ use bytes::Bytes;
 use config::{Body, Kind, MemberSource, Name, ResourceId, Share, State};
 use proxy_api::admin::{ConfigResponse, NotLive, ReloadResponse, codes};
 use proxy_api::members::{MemberSet, MembersReplay};
+use proxy_api::traffic::TrafficSample;
 use proxy_api::{Digest, Key, Lines, Replay, RestoredConfig, RestoredMembers, Tree, digest};
 use push::Version;
 
-use super::manifests::{DEADLY, UNBUILT};
+use super::manifests::{DEADLY, HARMFUL, NAMESPACES, UNBUILT};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Volume {
@@ -211,6 +212,21 @@ impl Proxy {
     }
 
     /// `GET /v1/config`.
+    pub(crate) fn blocks(&self, user_agent: &str) -> bool {
+        let is_policy = |key: &Key| matches!(&*key.kind, "listener" | "policy");
+        self.state.iter().any(|(key, body)| is_policy(key) && String::from_utf8_lossy(body).contains(user_agent))
+    }
+
+    /// Returns the traffic of eight clients to each of the fleet's kept hosts.
+    pub(crate) fn traffic(&self) -> TrafficSample {
+        let status = if self.blocks(HARMFUL) { 403 } else { 200 };
+        let mut sample = TrafficSample::default();
+        for namespace in NAMESPACES[1] {
+            (1..=8).for_each(|client| sample.record(namespace, namespace, [10, 0, 0, client].into(), status));
+        }
+        sample
+    }
+
     pub(crate) fn config(&self) -> ConfigResponse {
         ConfigResponse {
             start: format!("start-{}", self.starts),

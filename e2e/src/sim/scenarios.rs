@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 use super::{Faults, Simulation};
 
 /// The convergence timeout in virtual milliseconds.
-const AGREE_MS: u64 = 120_000;
+pub(super) const AGREE_MS: u64 = 120_000;
 /// The handover deadline, which is before the first heartbeat could repair anything.
 const HANDOVER_MS: u64 = 4_500;
 
 impl Simulation {
-    fn pass(&mut self, ms: u64) {
+    pub(super) fn pass(&mut self, ms: u64) {
         let end = self.now + ms;
         while self.now < end {
             self.now += 5;
@@ -23,7 +23,7 @@ impl Simulation {
         }
     }
 
-    fn cut_all(&mut self) {
+    pub(super) fn cut_all(&mut self) {
         let Simulation { now, rng, nodes, readings, .. } = self;
         for node in nodes {
             let wait = rng.below(300);
@@ -120,7 +120,7 @@ impl Simulation {
     }
 
     /// Kills every controller and restarts one.
-    fn fail_over(&mut self) {
+    pub(super) fn fail_over(&mut self) {
         self.control.restart_only(self.now, &BTreeSet::from([0]));
         self.cut_all();
     }

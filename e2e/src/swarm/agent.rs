@@ -343,7 +343,11 @@ impl SwarmAgent {
                 self.changed_sets.push(self.volume.members.insert(result));
                 None
             }
-            Effect::Send(_) | Effect::Close(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => None,
+            Effect::Send(_)
+            | Effect::Close(_)
+            | Effect::Welcomed { .. }
+            | Effect::LeaderUnsure
+            | Effect::SampleTraffic => None,
         }
     }
 }

@@ -216,7 +216,7 @@ impl TestAgent {
                     None
                 }
                 Effect::Close(close) => bail!("the agent closes the stream: {close:?}"),
-                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => None,
+                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => None,
             };
             if let Some((version, root)) = follows {
                 let applied = Input::Applied { version, root, timings: Default::default(), not_live: Vec::new() };

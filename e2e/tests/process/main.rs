@@ -10,6 +10,7 @@ mod healing;
 mod hostile_manifests;
 mod poison;
 mod random_edits;
+mod safe_changes;
 mod secret_leaks;
 mod serial;
 mod up;

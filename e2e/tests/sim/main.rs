@@ -3,5 +3,6 @@
 mod admission;
 mod authentication;
 mod model;
+mod rollout_accuracy;
 mod simulation;
 mod untrusted_input;

@@ -4,7 +4,7 @@
 use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use e2e::sim::{Simulation, Tally};
+use e2e::sim::{Disruption, Simulation, Tally};
 use testkit::scaled;
 
 /// Turns with faults and edits in each seed.
@@ -74,7 +74,7 @@ fn agents_converge_and_never_roll_back_under_random_faults() {
 }
 
 /// Runs a scenario with several seeds.
-fn scenario(run: fn(&mut Simulation) -> Result<(), String>) {
+fn scenario(run: impl Fn(&mut Simulation) -> Result<(), String>) {
     for seed in number("SIM_SEED").map_or(0..scaled(2, 20), |seed| seed..seed + 1) {
         run(&mut Simulation::new(seed)).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
@@ -128,6 +128,19 @@ fn a_deposed_leader_never_rolls_an_agent_back() {
 #[test]
 fn a_leader_deposed_on_wrong_evidence_never_rolls_an_agent_back() {
     scenario(Simulation::a_leader_deposed_on_wrong_evidence_is_fenced);
+}
+
+#[test]
+fn a_configuration_that_crashes_proxies_reaches_at_most_two() {
+    scenario(Simulation::a_crash_reaches_two_proxies);
+}
+
+#[test]
+fn only_harmless_settings_get_past_the_canary_whatever_disrupts_the_rollout() {
+    use Disruption::{CanaryLeaves, Failover, Join, Restart};
+    for disruption in [Disruption::None, Failover, Restart, Join, CanaryLeaves] {
+        scenario(|simulation| simulation.only_harmless_settings_are_rolled_out(disruption));
+    }
 }
 
 #[test]

@@ -9,6 +9,11 @@ const UNFOLDED = 5;
 const NAMED = 3;
 const TONES = { current: "good", lagging: "warn", not_live: "warn" };
 const ACME_TONES = { issued: "good", waiting: "warn", ordering: "warn" };
+const ROLLOUTS = {
+  trying: { tone: "warn", title: "Canaries are trying new settings" },
+  rolled_back: { tone: "bad", title: "New settings were rolled back" },
+  rejected: { tone: "bad", title: "New settings are invalid" },
+};
 const SERVED = { partly: "Not served as written", refused: "Rejected", "not ours": "Not served by this controller" };
 
 /** `Kind/namespace/name` as part of a URL. */
@@ -126,21 +131,34 @@ function troubleSection({ troubles, troubled }) {
     firstFew(troubles, "object", "objects", (some) => el("ul", {}, some.map((object) => objectItem(object)))));
 }
 
-function lagSection({ push_lag_us }) {
+const changeTitle = ({ object, action, manager }) => `${object} ${action}${manager ? ` by ${manager}` : ""}`;
+
+function changeList(changes) {
+  const item = (change) => el("li", {}, `${change.time.slice(11, 19)} UTC: ${changeTitle(change)}`);
+  return changes.length > 0 && folded("changes", count(changes.length, "recent change", "recent changes"),
+    el("ul", {}, changes.toReversed().map(item)), note("Run scalwsctl history for their effects."));
+}
+
+function lagSection({ push_lag_us, changes }) {
   const values = push_lag_us.map((us) => (us === null ? null : us / 1000));
-  if (values.every((ms) => ms === null)) return section("Push lag", note("No configuration change was acknowledged in the last 10 minutes."));
+  if (values.every((ms) => ms === null)) return section("Push lag", note("No configuration change was acknowledged in the last 10 minutes."), changeList(changes));
   const summary = `Longest in the last 10 minutes: ${duration(Math.max(...values))}.`;
   return section("Push lag",
-    note(`The longest time from a configuration change to a proxy's ACK, per 10 s. ${summary}`),
-    plot(values, duration, `Plot of push lag. ${summary}`));
+    note(`The longest time from a configuration change to a proxy's ACK, per 10 s. Dots mark changes. ${summary}`),
+    plot(values, duration, `Plot of push lag. ${summary}`, changes.map((change) => ({ ...change, title: changeTitle(change) }))),
+    changeList(changes));
 }
 
 const named = (names, total = names.length) => names.slice(0, NAMED).join(", ") + (total > NAMED ? ` and ${(total - NAMED).toLocaleString("en")} more` : "");
 
 /** Screen readers announce every change, so the banner omits times and counts that change in normal operation. */
-function overallBanner({ fleets, paused, stale_reason, troubles, troubled, unserved, unavailable, unavailable_backends }) {
+function overallBanner({ fleets, paused, unconfirmed, stale_reason, troubles, troubled, unserved, unavailable, unavailable_backends }) {
   if (paused) return { tone: "bad", title: "Mass deletion paused", detail: paused };
   if (stale_reason) return { tone: "bad", title: "A watch is failing", detail: stale_reason };
+  if (unconfirmed) return { tone: "bad", title: "A deletion awaits confirmation", detail: unconfirmed };
+  for (const { name, rollout } of fleets) {
+    if (rollout?.state in ROLLOUTS) return { ...ROLLOUTS[rollout.state], detail: `${name}: ${rollout.message}` };
+  }
   const stuck = fleets.flatMap((fleet) => fleet.agents).filter((agent) => agent.state !== "current");
   const empty = fleets.filter((fleet) => fleet.agents.length === 0).map((fleet) => fleet.name);
   const objects = (served) => troubles.filter((object) => ["refused", "partly"].includes(object.served) === !served).map((object) => object.ref);

@@ -281,7 +281,7 @@ mod tests {
         let value = json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {}});
         let object = Ok(Arc::new(Object::from_value(value).unwrap()));
         let version = Version::Number(1 + number + annotation_bytes as u64);
-        Event::Put(Item { key, uid, version, written: None, object, stored: None })
+        Event::Put(Item { key, uid, version, written: None, writer: None, object, stored: None })
     }
 
     fn list(watch: &mut KindWatch, numbers: Range<u64>) {
@@ -320,7 +320,15 @@ mod tests {
             let object = Arc::new(Object::from_value(value).unwrap());
             let key = object.key().clone();
             let version = Version::Number(count);
-            Event::Put(Item { key, uid: Uid::from("u"), version, written: None, object: Ok(object), stored: None })
+            Event::Put(Item {
+                key,
+                uid: Uid::from("u"),
+                version,
+                written: None,
+                writer: None,
+                object: Ok(object),
+                stored: None,
+            })
         };
         watch.events(Moment::default(), vec![with_endpoints(1), END]);
         assert_eq!(watch.cache.objects().count(), 1);

@@ -57,6 +57,8 @@ pub struct Item<T = Object> {
     pub version: Version,
     /// The newest time in its `managedFields`, in seconds since 1970.
     pub written: Option<u32>,
+    /// The latest field manager that did not write a subresource, with its time.
+    pub writer: Option<(Box<str>, u32)>,
     /// The object, or its parse error.
     pub object: Result<Arc<T>, String>,
     /// The data for status writes, if the controller writes this kind's status.
@@ -107,6 +109,8 @@ pub struct Cache<T: Watched = Object> {
     written: Option<u32>,
     findings: BTreeMap<NamespacedName, Option<String>>,
     stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
+    /// The [`Item::writer`] of each entry in `changes`, if they are collected.
+    pub(super) writers: Option<Vec<(NamespacedName, Box<str>, u32)>>,
     pub(super) retention: Option<Arc<Retention>>,
     pub(super) allowance: Option<Allowance>,
 }
@@ -124,6 +128,7 @@ impl<T: Watched> Cache<T> {
             written: None,
             findings: BTreeMap::new(),
             stored: Vec::new(),
+            writers: None,
             retention: None,
             allowance: None,
         }
@@ -202,12 +207,16 @@ impl<T: Watched> Cache<T> {
         if known {
             return;
         }
-        let Some(item) = self.admit(item) else { return };
+        let Some(mut item) = self.admit(item) else { return };
+        let writer = item.writer.take();
         self.tombstones.remove(&item.key);
         let (key, new) = self.next(item);
         let old = self.entries.remove(&key);
         if let Some(change) = self.diff(&key, old.as_ref(), Some(&new)) {
             self.changes.push(change);
+            if let Some((writers, (manager, second))) = self.writers.as_mut().zip(writer) {
+                writers.push((key.clone(), manager, second));
+            }
             // Some writes, such as removing a field, do not update the timestamps.
             if new.written > old.and_then(|old| old.written) {
                 self.written = self.written.into_iter().chain(new.written).min();
@@ -342,7 +351,7 @@ impl<T: Watched> Cache<T> {
 
     /// Builds the new entry for `item`.
     fn next(&mut self, item: Item<T>) -> (NamespacedName, Cached<T>) {
-        let Item { key, uid, version, written, object, mut stored } = item;
+        let Item { key, uid, version, written, object, mut stored, .. } = item;
         let old = self.entries.get(&key);
         let object = match &self.retention {
             Some(retention) => object.map(|object| T::retained(object, retention)),

@@ -7,6 +7,7 @@ mod allowance;
 mod args;
 mod cache;
 mod comparison;
+mod crd;
 mod failure;
 mod kind_watch;
 mod kinds;

@@ -46,6 +46,10 @@ struct Metadata<'a> {
 struct Writer<'a> {
     #[serde(borrow, default)]
     time: Option<Cow<'a, str>>,
+    #[serde(borrow, default)]
+    manager: Cow<'a, str>,
+    #[serde(borrow, default)]
+    subresource: Cow<'a, str>,
 }
 
 /// Marks the bookmark that completes a streaming list.
@@ -179,8 +183,17 @@ fn object_version(Metadata { name, namespace, uid, version, .. }: Metadata<'_>) 
 
 fn item<T: Decode>(type_meta: &TypeMeta, json: &str) -> Result<Item<T>, Failure> {
     let metadata = metadata(json)?;
-    let times = metadata.writers.iter().flatten().filter_map(|writer| writer.time.as_ref()?.parse::<Timestamp>().ok());
-    let written = times.max().and_then(|time| u32::try_from(time.as_second()).ok());
+    let mut written = None;
+    let mut latest = None;
+    for writer in metadata.writers.iter().flatten() {
+        let second =
+            writer.time.as_ref().and_then(|time| u32::try_from(time.parse::<Timestamp>().ok()?.as_second()).ok());
+        written = written.max(second);
+        if writer.subresource.is_empty() {
+            latest = latest.max(second.map(|second| (second, &*writer.manager)));
+        }
+    }
+    let writer = latest.map(|(second, manager)| (config::text::sanitize(manager, 128).into(), second));
     let ObjectVersion { key, uid, version } = object_version(metadata)?;
     let decode = |json: &str| T::decode(type_meta.kind, &type_meta.api_version, json);
     let object = decode(json).or_else(|_| decode(&truncate_nesting(json)))?;
@@ -189,7 +202,7 @@ fn item<T: Decode>(type_meta: &TypeMeta, json: &str) -> Result<Item<T>, Failure>
         .then(|| Stored::read(&type_meta.api_version, json))
         .flatten()
         .map(Arc::new);
-    Ok(Item { key, uid, version, written, object, stored })
+    Ok(Item { key, uid, version, written, writer, object, stored })
 }
 
 /// Replaces the arrays and objects below [`DEPTH_MAX`] in valid JSON with a string.

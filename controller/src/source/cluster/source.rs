@@ -17,6 +17,7 @@ use translate::{Change, NamespacedName, ObjectId, ObjectKind};
 
 use super::allowance::Allowance;
 use super::cache::reference;
+use super::crd;
 use super::failure::FailureKind;
 use super::kinds::{KINDS, Kind};
 use super::namespace_gate::NamespaceGate;
@@ -178,6 +179,7 @@ impl Cluster {
             let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
             let is_namespaced = scope.kind.namespaced;
             let mut watcher = Watcher::new(connections.clone(), scope, timing);
+            watcher.kind.cache.writers = (kind != ObjectKind::EndpointSlice).then(Vec::new);
             // The controller itself reads the Secrets of ACME.
             let is_acme = place.0 == ObjectKind::Secret && settings.acme_namespace.as_ref() == Some(&place.1);
             if is_namespaced && !is_acme {
@@ -200,6 +202,7 @@ impl Cluster {
                 };
                 loop {
                     tokio::select! {
+                        () = std::future::ready(()), if watcher.kind.has_outputs() => {}
                         () = watcher.step() => {}
                         Ok(()) = controls.changed() => {
                             control = *controls.borrow_and_update();
@@ -208,6 +211,7 @@ impl Cluster {
                         Some(()) = OptionFuture::from(policies.as_mut().map(PolicyWatch::requested)) => {}
                     }
                     let outputs = watcher.kind.take();
+                    let writers = watcher.kind.cache.writers.as_mut().map(std::mem::take).unwrap_or_default();
                     let at = watcher.events_at.take().unwrap_or_else(Instant::now);
                     let reported = forbidden;
                     forbidden = match watcher.kind.last_error().map(|failure| failure.class) {
@@ -218,8 +222,15 @@ impl Cluster {
                     };
                     // Sent separately, because the outputs may wait at the policy gate.
                     if forbidden != reported {
-                        let update =
-                            Update { scope: number, outputs: Vec::new(), seen: Seen::at(at), forbidden, _room: None };
+                        let update = Update {
+                            scope: number,
+                            outputs: Vec::new(),
+                            seen: Seen::at(at),
+                            is_crd_deleted: false,
+                            writers: Vec::new(),
+                            forbidden,
+                            _room: None,
+                        };
                         if sender.send(update).await.is_err() {
                             return;
                         }
@@ -233,9 +244,11 @@ impl Cluster {
                     if !outputs.is_empty() {
                         let written = watcher.kind.cache.take_written();
                         let seen = Seen::written(at, SystemTime::now() - at.elapsed(), written);
+                        let is_crd_deleted = crd::is_cause(&outputs, &mut watcher).await;
                         let bytes = outputs.iter().map(event_bytes).sum::<usize>().min(QUEUE_BYTES as usize);
                         let _room = Arc::clone(&room).acquire_many_owned(bytes as u32).await.ok();
-                        if sender.send(Update { scope: number, outputs, seen, forbidden, _room }).await.is_err() {
+                        let update = Update { scope: number, outputs, seen, is_crd_deleted, writers, forbidden, _room };
+                        if sender.send(update).await.is_err() {
                             return;
                         }
                         wake_pipeline();
@@ -282,11 +295,19 @@ impl Cluster {
         // The eventfd is empty if something else woke the pipeline.
         let _ = rustix::io::read(&self.wake, &mut count);
         let mut batches = Vec::new();
-        while let Ok(Update { scope, outputs, seen, forbidden, .. }) = self.updates.try_recv() {
+        while let Ok(Update { scope, outputs, seen, is_crd_deleted, writers, forbidden, .. }) = self.updates.try_recv()
+        {
             self.namespaces.set_forbidden(scope, forbidden);
+            let mut managers = managers(self.watches[scope].kind, writers);
             for out in outputs {
                 let Some(out) = self.namespaces.pass(scope, out) else { continue };
-                batches.extend(self.batch(scope, out).map(|batch| Batch { seen: Some(seen), ..batch }));
+                let Some(batch) = self.batch(scope, out) else { continue };
+                batches.push(Batch {
+                    seen: Some(seen),
+                    is_crd_deleted,
+                    managers: std::mem::take(&mut managers),
+                    ..batch
+                });
             }
         }
         batches.extend(self.check_access());
@@ -370,6 +391,15 @@ impl Cluster {
     pub fn synced_ticket(&self) -> u64 {
         self.namespaces.synced_ticket()
     }
+}
+
+/// Returns the field managers of recent writes. Some writes, such as removing a field, leave only an older one's time.
+fn managers(kind: &str, writers: Vec<(NamespacedName, Box<str>, u32)>) -> Vec<(ObjectId, String)> {
+    let is_recent = |second: u32| k8s_openapi::jiff::Timestamp::now().as_second() - i64::from(second) < 30;
+    let recent = writers.into_iter().filter(|(.., second)| is_recent(*second));
+    recent
+        .filter_map(|(key, manager, _)| Some((ObjectId::new(ObjectKind::parse(kind)?, key), manager.into())))
+        .collect()
 }
 
 /// Returns the size of the versions in an output, which only the queue holds once newer ones arrive.

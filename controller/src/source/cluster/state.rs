@@ -8,6 +8,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::{Sender, WeakSender};
+use translate::NamespacedName;
 
 use super::kind_watch::KindWatch;
 use super::types::{Counts, Output, State};
@@ -24,6 +25,10 @@ pub(super) struct Update {
     pub(super) scope: usize,
     pub(super) outputs: Vec<Output>,
     pub(super) seen: Seen,
+    /// Whether the deletions in `outputs` are caused by the deletion of their CRD.
+    pub(super) is_crd_deleted: bool,
+    /// The field manager and the Unix time of each change.
+    pub(super) writers: Vec<(NamespacedName, Box<str>, u32)>,
     /// While the watch fails with 403, the latest ticket that was requested before a failure.
     pub(super) forbidden: Option<u64>,
     /// The share of the outputs in the size limit of the queue.

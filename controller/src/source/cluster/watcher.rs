@@ -26,7 +26,7 @@ pub(crate) struct Watcher<T: Decode> {
     pub(super) last_activity: Instant,
     /// When the latest events arrived.
     pub(super) events_at: Option<Instant>,
-    scope: Scope,
+    pub(super) scope: Scope,
     /// The size of the next page, which shrinks while the objects are large.
     page_size: u32,
     page_size_max: u32,

@@ -156,7 +156,7 @@ async fn run(mut link: client::Link, volume: Arc<Mutex<Volume>>) {
                         let root = volume.members.root();
                         inputs.insert(0, Input::MembersApplied { seq, root });
                     }
-                    Effect::Welcomed { .. } | Effect::LeaderUnsure => {}
+                    Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => {}
                     Effect::Close(_) => return,
                 }
             }

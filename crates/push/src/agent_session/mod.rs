@@ -16,6 +16,7 @@ use proto::v1::{
     Refused, ServedRoot, Welcome,
 };
 use proxy_api::Digest;
+use proxy_api::traffic::TrafficSample;
 
 use crate::Version;
 use crate::wire::{self, ProtocolError};
@@ -180,8 +181,10 @@ impl AgentSession {
             }
             Input::ProxyDown(is_down) => {
                 self.proxy_down = is_down;
-                self.reply(local, out);
+                self.reply(None, local, out);
             }
+            Input::Traffic(sample) if self.phase == Phase::Live => self.reply(Some(sample), local, out),
+            Input::Traffic(_) => {}
             Input::NotLiveChanged(not_live) => self.config.send_ack(&not_live, out),
             Input::LocalStateChanged if self.phase == Phase::Live => {
                 self.config.compare(now, local);
@@ -394,18 +397,20 @@ impl AgentSession {
             if self.members.differs(member_root(local)) {
                 send_member_buckets(local, out);
             }
+            out.extend(heartbeat.sample_traffic.then_some(Effect::SampleTraffic));
         }
-        self.reply(local, out);
+        self.reply(None, local, out);
         Ok(())
     }
 
-    fn reply(&self, local: &dyn LocalState, out: &mut Vec<Effect>) {
+    fn reply(&self, sample: Option<TrafficSample>, local: &dyn LocalState, out: &mut Vec<Effect>) {
         let reply = HeartbeatReply {
             applied: self.config.applied().map(Version::to_wire),
             root: wire::raw(&local.tree().current_root()),
             member_seq: self.members.applied(),
             member_root: wire::raw(&member_root(local)),
             proxy_down: self.proxy_down,
+            traffic: sample.map(wire::traffic),
         };
         send(ToController::HeartbeatReply(reply), out);
     }

@@ -110,6 +110,8 @@ pub enum Input {
     LocalStateChanged,
     /// `scalwsd` stopped or resumed serving the applied configuration. Valid only after [`Input::Connected`].
     ProxyDown(bool),
+    /// The result of [`Effect::SampleTraffic`].
+    Traffic(proxy_api::traffic::TrafficSample),
     /// [`super::AgentSession::deadline`] has passed.
     Tick,
 }
@@ -217,6 +219,8 @@ pub enum Effect {
     },
     /// The leader could not renew its Lease. Keep the stream and try other controller replicas.
     LeaderUnsure,
+    /// Take a sample of the proxy's traffic and report it with [`Input::Traffic`]. A failure needs no report.
+    SampleTraffic,
     /// Close the stream. This is the last effect.
     Close(Close),
 }

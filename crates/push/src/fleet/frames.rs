@@ -224,16 +224,15 @@ impl Builder {
     }
 }
 
-/// The cache key of a delta to the current root.
+/// The cache key of a delta, with its base and its resulting root.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FrameKey {
-    /// From this root.
-    Delta(Digest),
-    /// These buckets, for an agent at this root.
-    Buckets(Digest, Vec<u8>),
+    Delta(Digest, Digest),
+    /// Replaces these buckets.
+    Buckets(Digest, Digest, Vec<u8>),
 }
 
-/// Caches deltas to the current root.
+/// Caches deltas until the next root is published.
 #[derive(Default)]
 pub(super) struct FrameCache {
     frames: BTreeMap<FrameKey, Weak<Frames>>,

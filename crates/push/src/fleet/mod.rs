@@ -4,15 +4,18 @@
 
 mod admission;
 mod bodies;
+mod deltas;
 mod encoding;
 mod frames;
+mod gate;
 mod history;
 mod members;
 mod quarantined;
 mod refusals;
 mod secrets;
+mod snapshots;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -24,14 +27,17 @@ use crate::secret::Secret;
 
 pub use admission::{Admission, Admitted};
 pub use frames::Frames;
+pub use gate::Gate;
 pub use members::{MemberBatch, MemberSet, MemberSets, SetDelta, Tombstone, UpdateSize};
 pub use refusals::{Refusals, Retry};
+pub use snapshots::Desired;
 
 use bodies::Bodies;
-use frames::{FrameCache, FrameKey};
+use frames::FrameCache;
 use history::History;
 use quarantined::Quarantined;
 use secrets::Secrets;
+use snapshots::Snapshots;
 
 /// A resource to create or replace.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,6 +115,9 @@ pub struct Fleet {
     quarantined: Quarantined,
     refusals: BTreeMap<Arc<str>, Refusals>,
     admission: Arc<Admission>,
+    pub(crate) gate: Gate,
+    snapshots: Snapshots,
+    sampled: BTreeSet<Arc<str>>,
 }
 
 /// Maximum number of agents whose rejections are remembered.
@@ -135,6 +144,9 @@ impl Fleet {
             quarantined: Quarantined::default(),
             refusals: BTreeMap::new(),
             admission: Arc::new(Admission::default()),
+            gate: Gate::default(),
+            snapshots: Snapshots::default(),
+            sampled: BTreeSet::new(),
         }
     }
 
@@ -167,9 +179,13 @@ impl Fleet {
         for (digest, secret) in change.secrets {
             self.secrets.provide(digest, secret);
         }
+        if !change.removes.is_empty() || !change.puts.is_empty() {
+            self.take_snapshot();
+        }
         // Remove first, so that a put of the same key wins.
         for key in change.removes {
             if let Some((leaf, old)) = self.tree.get_at(&key) {
+                self.preserve(&key);
                 self.tree.remove(&key);
                 self.secrets.release(&old.secrets);
                 self.quarantined.gone(&key);
@@ -192,7 +208,13 @@ impl Fleet {
         }
         let root = self.tree.root();
         for (set, members) in change.members {
-            self.members.set(set, members, serial);
+            if members.is_none() && !self.snapshots.by_serial.is_empty() {
+                let deleted_in = if root == self.root { self.serial } else { serial };
+                self.snapshots.deleted_sets.insert(set, deleted_in);
+            } else {
+                self.snapshots.deleted_sets.remove(&set);
+                self.members.set(set, members, serial);
+            }
         }
         if root != self.root || self.serial == 0 {
             self.history.push(serial, root, changed);
@@ -201,6 +223,7 @@ impl Fleet {
             self.cache.clear();
             self.members.root_changed();
         }
+        self.prune_snapshots();
         self.members.settle(self.serial);
         self.published()
     }
@@ -211,6 +234,7 @@ impl Fleet {
         if self.is_published() && self.tree.get(&item.key) == Some(leaf) {
             return None;
         }
+        self.preserve(&item.key);
         let mut secrets = item.secrets.clone();
         secrets.sort_unstable();
         secrets.dedup();
@@ -269,6 +293,9 @@ impl Fleet {
             self.epoch = epoch;
             self.epoch_start = self.serial.saturating_sub(1);
             self.generation_before = 0;
+            // Agents may have had newer configurations from another leader.
+            let serial = self.serial;
+            self.with_gate(|gate| gate.withdraw_before(serial));
         }
     }
 
@@ -360,59 +387,6 @@ impl Fleet {
     /// Returns the digest tree of the desired configuration.
     pub fn tree(&self) -> &Buckets<Key, Resource> {
         &self.tree
-    }
-
-    /// Returns the shared delta from `base` to the current root, or `None` if `base` is neither empty nor in the
-    /// history.
-    pub fn delta(&mut self, base: &Digest) -> Option<Arc<Frames>> {
-        if let Some(frames) = self.cache.get(&FrameKey::Delta(*base)) {
-            return Some(frames);
-        }
-        let mut builder = frames::Builder::new(*base, self.root);
-        if *base == self.empty_root {
-            for (key, resource) in self.sorted() {
-                builder.put(key, resource, None, self.secrets.known(&resource.secrets), |_| true);
-            }
-        } else if *base != self.root {
-            let from = self.history.serial_of(base)?;
-            for (key, before) in self.history.changed_since(from) {
-                match self.tree.entry(key) {
-                    Some((leaf, _)) if Some(*leaf) == before => {}
-                    Some((_, now)) => {
-                        let old = before.and_then(|leaf| self.bodies.get(&leaf));
-                        builder.put(key, now, old, self.secrets.known(&now.secrets), |since| since > from);
-                    }
-                    None if before.is_some() => builder.remove(key),
-                    None => {}
-                }
-            }
-        }
-        let frames = Arc::new(builder.build());
-        self.cache.insert(FrameKey::Delta(*base), &frames);
-        Some(frames)
-    }
-
-    /// Returns a transfer that replaces every bucket whose digest differs from the agent's. It contains no secrets; the
-    /// agent requests those that it lacks.
-    pub fn replacement(&mut self, agent: &[Digest]) -> Arc<Frames> {
-        let base = proxy_api::digest::root_of(agent);
-        let ours = self.tree.bucket_digests().to_vec();
-        let differing: Vec<u8> =
-            (0..=u8::MAX).filter(|n| agent.get(usize::from(*n)) != ours.get(usize::from(*n))).collect();
-        let key = FrameKey::Buckets(base, differing.clone());
-        if let Some(frames) = self.cache.get(&key) {
-            return frames;
-        }
-        let mut builder = frames::Builder::new(base, self.root);
-        for number in &differing {
-            for (key, _, resource) in self.tree.entries(*number, None) {
-                builder.put(key, resource, None, self.secrets.known(&resource.secrets), |_| false);
-            }
-        }
-        builder.replace(differing);
-        let frames = Arc::new(builder.build());
-        self.cache.insert(key, &frames);
-        frames
     }
 
     /// Returns the roots that an agent rejected. They are cleared when its `scalwsd` version changes.

@@ -10,7 +10,7 @@ use super::Fleet;
 /// Maximum number of quarantined leaves. The oldest are evicted first.
 const QUARANTINED: usize = 65_536;
 
-/// The controller replicas and the schedule for trying them.
+/// The quarantined leaves, and what is live on each agent.
 #[derive(Debug, Default)]
 pub(super) struct Quarantined {
     leaves: BTreeSet<Digest>,
@@ -68,6 +68,10 @@ impl Fleet {
             let desired = self.tree.iter().filter(|(_, leaf)| new.contains(leaf));
             self.quarantined.desired.extend(desired.map(|(key, leaf)| (key.clone(), *leaf)));
         }
+        if !self.may_push() {
+            let replacement = self.serial + 1;
+            self.with_gate(|gate| gate.withdraw_before(replacement));
+        }
         let requested = |leaf: &Digest| leaves.contains(leaf);
         self.quarantined.desired.iter().filter(|(_, leaf)| requested(leaf)).map(|(key, _)| key.clone()).collect()
     }
@@ -99,13 +103,14 @@ impl Fleet {
                 let live = Live { serial, not_live: not_live.collect() };
                 self.quarantined.live.insert(Arc::clone(agent), live);
             }
-            None => self.agent_left(agent),
+            None => drop(self.quarantined.live.remove(agent)),
         }
     }
 
-    /// Removes the record made by [`Fleet::agent_runs`].
+    /// Removes the record made by [`Fleet::agent_runs`], and the agent's place at the load gate.
     pub fn agent_left(&mut self, agent: &str) {
         self.quarantined.live.remove(agent);
+        self.with_gate(|gate| gate.leave(agent));
     }
 
     /// Returns those `leaves` that are live on another agent. A crash on such a leaf has a local cause and does not

@@ -1,5 +1,7 @@
 //! Sends configuration to one agent, one transfer at a time, tracking desired, sent and applied state separately.
 
+mod target;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -9,7 +11,7 @@ use proto::v1::{Abort, Begin, Chunk, Commit, SendBuckets};
 use proxy_api::Digest;
 
 use crate::Version;
-use crate::fleet::{Fleet, Frames, Retry};
+use crate::fleet::{Fleet, Frames};
 use crate::limits;
 use crate::wire::{self, ProtocolError};
 
@@ -53,6 +55,10 @@ pub(super) struct ConfigLane {
     scalwsd_version: String,
     /// The state that the agent last acknowledged. Sending a push never changes this.
     applied: Option<(Version, Digest)>,
+    /// The highest version that was sent or acknowledged. The agent may fence lower ones.
+    highest: Version,
+    /// Whether the agent's proxy is down, which makes it a poor canary.
+    pub(super) is_proxy_down: bool,
     /// The base for the next delta, as reported by the agent.
     base: Option<Digest>,
     /// The agent's bucket digests. If set, the next transfer replaces whole buckets.
@@ -63,7 +69,7 @@ pub(super) struct ConfigLane {
     abort: Option<(u64, &'static str)>,
     /// Since when a transfer has been waiting for the member lane.
     waiting_for_members: Option<u64>,
-    /// When a rejected root may be retried.
+    /// When a rejected root may be retried, or the agent may become a canary.
     retry_at: Option<u64>,
     /// The number of consecutive timeouts, which suggest a slow link.
     overdue: u32,
@@ -92,6 +98,8 @@ impl ConfigLane {
             agent,
             scalwsd_version,
             applied,
+            highest: applied.map(|(version, _)| version).unwrap_or_default(),
+            is_proxy_down: false,
             base: Some(base),
             buckets: None,
             state: State::Idle,
@@ -121,10 +129,10 @@ impl ConfigLane {
         }
     }
 
-    /// Returns the content of the transfer in flight.
-    pub(super) fn frames(&self) -> Option<&Frames> {
+    /// Returns the version and the content of the transfer in flight.
+    pub(super) fn frames(&self) -> Option<(Version, &Frames)> {
         match &self.state {
-            State::InFlight(flight) => Some(&flight.frames),
+            State::InFlight(flight) => Some((flight.version, &flight.frames)),
             _ => None,
         }
     }
@@ -171,7 +179,7 @@ impl ConfigLane {
     }
 
     /// Handles expired timers. Returns the version of a push that timed out.
-    pub(super) fn tick(&mut self, now: u64) -> Option<Version> {
+    pub(super) fn tick(&mut self, now: u64, fleet: &mut Fleet) -> Option<Version> {
         match &self.state {
             State::Adopting(_, at) if now >= *at => {
                 self.state = State::Idle;
@@ -183,6 +191,9 @@ impl ConfigLane {
             }
             State::InFlight(flight) if now >= flight.deadline() => {
                 let version = flight.version;
+                if !flight.committed {
+                    fleet.with_gate(|gate| gate.declined(&self.agent));
+                }
                 self.abort = Some((flight.transfer, "overdue"));
                 // The agent cannot respond until the data in flight has arrived.
                 self.quiet_until = flight.arrives();
@@ -214,6 +225,7 @@ impl ConfigLane {
             && !flight.committed
         {
             self.abort = Some((flight.transfer, "a new epoch began"));
+            fleet.with_gate(|gate| gate.declined(&self.agent));
             self.state = State::Idle;
         }
         if let Some((transfer, reason)) = self.abort.take() {
@@ -230,35 +242,12 @@ impl ConfigLane {
         }
     }
 
-    /// Returns whether a push is needed and allowed.
-    fn should_push(&mut self, now: u64, fleet: &mut Fleet) -> bool {
-        let version = fleet.version();
-        let root = fleet.root();
-        self.retry_at = None;
-        if self.applied == Some((version, root)) && self.buckets.is_none() || self.blocked_root == Some(root) {
-            return false;
-        }
-        // A new version of the root that the agent already runs sends no quarantined leaves.
-        if !(fleet.may_push() || fleet.is_published() && self.base == Some(root)) {
-            return false;
-        }
-        match fleet.refusals(&self.agent, &self.scalwsd_version).retry(&root) {
-            Retry::Now => true,
-            Retry::At(at) if at <= now => true,
-            Retry::At(at) => {
-                self.retry_at = Some(at);
-                false
-            }
-            Retry::Never => false,
-        }
-    }
-
     fn begin(&mut self, now: u64, fleet: &mut Fleet, members_ready: bool, member_seq: u64) -> Option<Message> {
-        if !self.should_push(now, fleet) {
+        let Some(to) = self.next_push(now, fleet) else {
             self.waiting_for_members = None;
             return None;
-        }
-        if !members_ready && self.base != Some(fleet.root()) {
+        };
+        if !members_ready && self.base != Some(to.root) {
             let since = *self.waiting_for_members.get_or_insert(now);
             if now < since.saturating_add(limits::MEMBER_WAIT_MS) {
                 return None;
@@ -266,19 +255,23 @@ impl ConfigLane {
         }
         self.waiting_for_members = None;
         let frames = match (self.buckets.take(), self.base) {
-            (Some(buckets), _) => fleet.replacement(&buckets),
-            (None, Some(base)) => match fleet.delta(&base) {
+            (Some(buckets), _) => fleet.replacement(&buckets, &to),
+            (None, Some(base)) => match fleet.delta(&base, &to) {
                 Some(frames) => frames,
                 None => return self.request_buckets(now),
             },
             (None, None) => return self.request_buckets(now),
         };
+        if frames.base() != to.root {
+            fleet.with_gate(|gate| gate.sent(&self.agent, to.serial, self.is_proxy_down, now));
+        }
+        self.highest = to.version;
         self.transfers += 1;
         let whole = frames.whole();
         let timeout_ms = limits::push_deadline_ms(frames.len()) << self.overdue.min(limits::TIMEOUT_DOUBLINGS);
         let flight = Transfer {
             transfer: self.transfers,
-            version: fleet.version(),
+            version: to.version,
             next_chunk: whole.as_ref().map_or(0, |_| frames.chunks()),
             committed: whole.is_some(),
             began: now,
@@ -349,6 +342,9 @@ impl ConfigLane {
             // A late ACK is still authoritative, as are any bucket digests that follow.
             _ => {}
         }
+        self.highest = self.highest.max(version);
+        fleet.gate.join(&self.agent, &self.scalwsd_version);
+        fleet.acknowledged(&self.agent, version, &root);
         self.applied = Some((version, root));
         self.base = Some(root);
         self.overdue = 0;

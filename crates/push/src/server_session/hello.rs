@@ -52,7 +52,8 @@ impl ServerSession {
     fn make_lanes(&mut self, fleet: &Fleet) {
         let Some(facts) = &self.hello else { return };
         let base = facts.applied.map_or(fleet.empty_root(), |(_, root)| root);
-        let config = ConfigLane::new(self.agent.uid.clone(), facts.scalwsd_version.clone(), facts.applied, base);
+        let mut config = ConfigLane::new(self.agent.uid.clone(), facts.scalwsd_version.clone(), facts.applied, base);
+        config.is_proxy_down = facts.scalwsd_state == "down";
         let members = MemberLane::new(facts.member_root, fleet, self.protocol >= limits::BATCH_PROTOCOL);
         self.lanes = Some(Lanes { config, members, reported: None });
     }
@@ -112,16 +113,17 @@ impl ServerSession {
         self.welcomed = true;
         self.next_heartbeat = now.saturating_add(self.heartbeat_ms);
         self.events.push(Event::Welcomed);
+        let desired = self.lanes.as_ref().map_or(fleet.newest(), |lanes| lanes.config.target(fleet));
         if let Some(lanes) = &mut self.lanes
-            && lanes.config.base() == Some(fleet.root())
+            && lanes.config.base() == Some(desired.root)
         {
-            lanes.config.adopting(fleet.version(), now);
+            lanes.config.adopting(desired.version, now);
         }
         ToAgent::Welcome(Welcome {
             epoch: fleet.epoch(),
             protocol: self.protocol,
             heartbeat_ms: self.heartbeat_on_the_wire(),
-            target: Some(target(fleet)),
+            target: Some(target(&desired)),
             member_root: wire::raw(&fleet.members().root()),
             agent: self.agent.name.clone(),
         })

@@ -66,9 +66,9 @@ impl ServerSession {
     pub fn push_of(&self, message: &ControllerMessage, fleet: &Fleet) -> Option<Push> {
         let UpdateSize { full, items } = match message.message.as_ref()? {
             ToAgent::Begin(_) => {
-                let frames = self.lanes.as_ref()?.config.frames()?;
+                let (version, frames) = self.lanes.as_ref()?.config.frames()?;
                 return Some(Push {
-                    towards: Position::Configuration(fleet.version()),
+                    towards: Position::Configuration(version),
                     full: frames.base() == fleet.empty_root() || !frames.replaced().is_empty(),
                     bytes: frames.len(),
                     items: frames.items(),

@@ -8,26 +8,25 @@ mod hello;
 mod interest;
 pub mod measure;
 mod member_lane;
+mod responses;
 mod types;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proto::v1::agent_message::Message as FromAgent;
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::{
-    AgentMessage, Applied, ControllerMessage, Heartbeat, HeartbeatReply, MemberSets, MembersRefused, NotLeader,
-    Refused, RetryAfter, Standby, Superseded, Target, Unsure,
+    AgentMessage, ControllerMessage, Heartbeat, MemberSets, MembersRefused, NotLeader, RetryAfter, Standby, Superseded,
+    Target, Unsure,
 };
 use proxy_api::Digest;
 
 use crate::Version;
-use crate::fleet::{Admitted, Fleet};
-use crate::rejection::CRASHED;
+use crate::fleet::{Admitted, Desired, Fleet};
 use crate::wire::{self, ProtocolError};
 use crate::{limits, rejection};
 
-use config_lane::{AckResult, ConfigLane};
+use config_lane::ConfigLane;
 pub use interest::Interest;
 use member_lane::MemberLane;
 pub use types::*;
@@ -182,7 +181,7 @@ impl ServerSession {
                 Input::Role(role) => self.set_role(now, role),
                 Input::Supersede => self.go_away(ToAgent::Superseded(Superseded {}), "superseded"),
                 Input::Ended(close) => self.close(close),
-                Input::Tick => self.tick(now),
+                Input::Tick => self.tick(now, fleet),
             }
             self.advance(now, fleet);
         }
@@ -213,7 +212,7 @@ impl ServerSession {
         self.last_received.saturating_add(limits::MISSES * self.heartbeat_ms).max(transfer)
     }
 
-    fn tick(&mut self, now: u64) {
+    fn tick(&mut self, now: u64, fleet: &mut Fleet) {
         self.permit.take_if(|permit| now >= permit.until);
         if now >= self.silent_at() && !matches!(self.phase, Phase::Hello(_)) {
             return self.close(Close::Silent);
@@ -225,7 +224,7 @@ impl ServerSession {
             }
             Phase::Live => {
                 if let Some(lanes) = &mut self.lanes
-                    && let Some(version) = lanes.config.tick(now)
+                    && let Some(version) = lanes.config.tick(now, fleet)
                 {
                     self.events.push(Event::Overdue { version });
                 }
@@ -298,7 +297,7 @@ impl ServerSession {
                 self.events.push(Event::MembersRefused { set, code, message });
                 Ok(())
             }
-            FromAgent::HeartbeatReply(reply) => self.reply(&reply),
+            FromAgent::HeartbeatReply(reply) => self.reply(reply, fleet),
             FromAgent::MemberBuckets(buckets) => {
                 lanes.members.buckets(&wire::buckets(&buckets.bucket_digests)?, fleet);
                 Ok(())
@@ -325,72 +324,6 @@ impl ServerSession {
             self.events.extend(lanes.members.still_refused().map(Event::MembersStillRefused));
             self.events.push(Event::MembersCurrent { member_version });
         }
-    }
-
-    fn applied_message(&mut self, applied: Applied, fleet: &mut Fleet) -> Result<(), ProtocolError> {
-        let Some(lanes) = &mut self.lanes else { return Ok(()) };
-        let version = Version::from(applied.version.ok_or(ProtocolError("ACK or NACK without a version"))?);
-        let root = wire::digest(&applied.root)?;
-        let not_live = wire::not_live(applied.not_live)?;
-        if lanes.config.agent_applied(version, root, fleet)? == AckResult::Report {
-            self.permit = None;
-            fleet.agent_runs(&self.agent.uid, &root, not_live.iter().map(|entry| entry.resource.clone()));
-            let timings = applied.timings.unwrap_or_default();
-            self.events.push(Event::Applied { version, root, timings, not_live });
-        }
-        Ok(())
-    }
-
-    fn refused_message(&mut self, now: u64, refused: Refused, fleet: &mut Fleet) -> Result<(), ProtocolError> {
-        let Some(lanes) = &mut self.lanes else { return Ok(()) };
-        let version = Version::from(refused.version.ok_or(ProtocolError("ACK or NACK without a version"))?);
-        let root = wire::digest(&refused.root)?;
-        let leaves = wire::digests(&refused.leaves, limits::QUARANTINED)?;
-        let code = wire::truncate(refused.code, 64);
-        let mut message = wire::truncate(refused.message, limits::TEXT);
-        let mut transient = refused.transient && code != CRASHED;
-        let live_elsewhere =
-            if code == CRASHED { fleet.live_elsewhere(&self.agent.uid, &leaves) } else { BTreeSet::new() };
-        let blamed: Vec<Digest> = leaves.iter().copied().filter(|leaf| !live_elsewhere.contains(leaf)).collect();
-        if !live_elsewhere.is_empty() && blamed.is_empty() {
-            // Nothing is quarantined, so the root will not change. Only a retry can recover this agent.
-            transient = true;
-            message = format!("{message}; retrying without quarantine because it is live on other proxies");
-        }
-        lanes.config.agent_refused(version, root, transient, now, fleet)?;
-        self.permit = None;
-        if code == CRASHED {
-            self.quarantine(&blamed, fleet);
-        }
-        self.events.push(Event::Refused { version, root, code, message, leaves, transient });
-        Ok(())
-    }
-
-    /// Quarantines the leaves that are not live on any other agent.
-    fn quarantine(&mut self, leaves: &[Digest], fleet: &mut Fleet) {
-        let live_elsewhere = fleet.live_elsewhere(&self.agent.uid, leaves);
-        let leaves: Vec<Digest> = leaves.iter().copied().filter(|leaf| !live_elsewhere.contains(leaf)).collect();
-        if leaves.is_empty() {
-            return;
-        }
-        let keys = fleet.quarantine(&leaves);
-        if !keys.is_empty() {
-            self.events.push(Event::Quarantined { leaves, keys });
-        }
-    }
-
-    fn reply(&mut self, reply: &HeartbeatReply) -> Result<(), ProtocolError> {
-        let root = wire::digest(&reply.root)?;
-        wire::digest(&reply.member_root)?;
-        self.events.push(Event::HeartbeatReply { proxy_down: reply.proxy_down });
-        if let (Phase::Live, Some(lanes)) = (&self.phase, &mut self.lanes) {
-            lanes.config.compare(root);
-            // The reply repeats the latest ACK, so that a pause cannot last forever.
-            if lanes.members.is_paused() {
-                lanes.members.acknowledge(reply.member_seq).map(|done| self.report_members(done))?;
-            }
-        }
-        Ok(())
     }
 
     /// Returns the next message, built from the current desired state. Call until it returns `None`.
@@ -425,6 +358,9 @@ impl ServerSession {
     }
 
     fn poll_lanes(&mut self, now: u64, fleet: &mut Fleet) -> Option<ToAgent> {
+        if fleet.is_sampled(&self.agent.uid) {
+            self.next_heartbeat = self.next_heartbeat.min(now.saturating_add(limits::SAMPLE_MS));
+        }
         if now >= self.latest_heartbeat() {
             return self.heartbeat(now, Some(fleet));
         }
@@ -478,7 +414,8 @@ impl ServerSession {
         };
         Some(ToAgent::Heartbeat(Heartbeat {
             epoch: fleet.epoch(),
-            target: Some(target(fleet)),
+            target: Some(target(&lanes.config.target(fleet))),
+            sample_traffic: fleet.is_sampled(&self.agent.uid),
             member_seq: lanes.members.seq(),
             member_root: lanes.members.expected_root(fleet).map(|root| wire::raw(&root)).unwrap_or_default(),
         }))
@@ -491,6 +428,6 @@ pub const FLEET_ENDED: &str = "fleet_deleted";
 /// The retry delay for agents of a deleted fleet.
 const ENDED_MS: u32 = 1_000;
 
-fn target(fleet: &Fleet) -> Target {
-    Target { generation: fleet.version().generation, root: wire::raw(&fleet.root()) }
+fn target(desired: &Desired) -> Target {
+    Target { generation: desired.version.generation, root: wire::raw(&desired.root) }
 }

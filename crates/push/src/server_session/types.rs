@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use proto::v1::{AgentMessage, Timings};
 use proxy_api::admin::NotLive;
+use proxy_api::traffic::TrafficSample;
 use proxy_api::{Digest, Key};
 
 use crate::{Prefix, Version};
@@ -147,6 +148,13 @@ pub enum Event {
     HeartbeatReply {
         /// Whether `scalwsd` is failing to serve the applied configuration.
         proxy_down: bool,
+    },
+    /// The agent sent a sample that `Fleet::sample` asked for.
+    Traffic {
+        /// The version that its proxy served at the end of the interval.
+        applied: Version,
+        /// The requests since the previous sample.
+        sample: TrafficSample,
     },
     /// The session closed. This is the last event.
     Closed(Close),

@@ -681,7 +681,13 @@ fn heartbeats_detect_divergence() {
     let mut fixture = Fixture::new();
     let root = fixture.volume.tree.root();
     let beat = |generation, root, member_root: Bytes| {
-        Down::Heartbeat(Heartbeat { epoch: 5, target: Some(Target { generation, root }), member_seq: 0, member_root })
+        Down::Heartbeat(Heartbeat {
+            epoch: 5,
+            target: Some(Target { generation, root }),
+            member_seq: 0,
+            member_root,
+            sample_traffic: false,
+        })
     };
     let effects = fixture.receive(beat(1, raw(root), raw(MemberTree::default().root())));
     let messages = sent(&effects);
@@ -826,7 +832,7 @@ fn resyncing(same: bool) -> Fixture {
 
 fn heartbeat_at(fixture: &mut Fixture, member_seq: u64, member_root: Bytes) {
     let target = Some(Target { generation: 1, root: raw(fixture.volume.tree.root()) });
-    fixture.receive(Down::Heartbeat(Heartbeat { epoch: 5, target, member_seq, member_root }));
+    fixture.receive(Down::Heartbeat(Heartbeat { epoch: 5, target, member_seq, member_root, sample_traffic: false }));
 }
 
 #[test]

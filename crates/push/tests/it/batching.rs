@@ -69,7 +69,9 @@ impl Pair {
                     continue;
                 }
                 Effect::Close(close) => panic!("the agent closed the stream: {close:?}"),
-                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => continue,
+                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::SampleTraffic | Effect::LeaderUnsure => {
+                    continue;
+                }
             };
             effects.extend(self.agent.step(self.now, input, &self.volume));
         }

@@ -77,18 +77,18 @@ fn a_delta_contains_only_changes() {
     let mut fleet = Fleet::new(1);
     let one = fleet.publish(puts(vec![put("a", "1"), put("b", "1"), put("c", "1")])).root;
     let two = fleet.publish(puts(vec![put("a", "2")])).root;
-    assert_eq!(messages(&fleet.delta(&one).unwrap()), ["+a 2"]);
+    assert_eq!(messages(&fleet.delta(&one, &fleet.newest()).unwrap()), ["+a 2"]);
     fleet.publish(removes(&["b"]));
-    assert_eq!(messages(&fleet.delta(&one).unwrap()), ["+a 2", "-b"]);
-    assert_eq!(messages(&fleet.delta(&two).unwrap()), ["-b"]);
+    assert_eq!(messages(&fleet.delta(&one, &fleet.newest()).unwrap()), ["+a 2", "-b"]);
+    assert_eq!(messages(&fleet.delta(&two, &fleet.newest()).unwrap()), ["-b"]);
     // Changes that cancel out are omitted.
     fleet.publish(puts(vec![put("d", "1"), put("a", "1")]));
     fleet.publish(removes(&["d"]));
-    assert_eq!(messages(&fleet.delta(&one).unwrap()), ["-b"]);
-    assert_eq!(messages(&fleet.delta(&fleet.root().clone()).unwrap()), Vec::<String>::new());
+    assert_eq!(messages(&fleet.delta(&one, &fleet.newest()).unwrap()), ["-b"]);
+    assert_eq!(messages(&fleet.delta(&fleet.root().clone(), &fleet.newest()).unwrap()), Vec::<String>::new());
     let empty = fleet.empty_root();
-    assert_eq!(messages(&fleet.delta(&empty).unwrap()), ["+a 1", "+c 1"]);
-    assert!(fleet.delta(&Digest::of(b"unknown")).is_none());
+    assert_eq!(messages(&fleet.delta(&empty, &fleet.newest()).unwrap()), ["+a 1", "+c 1"]);
+    assert!(fleet.delta(&Digest::of(b"unknown"), &fleet.newest()).is_none());
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_recurring_root_uses_its_latest_serial() {
     assert_eq!(again.root, first);
     assert_eq!(again.version, Version::new(1, 3), "going back is a new generation");
     fleet.publish(puts(vec![put("b", "1")]));
-    assert_eq!(messages(&fleet.delta(&first).unwrap()), ["+b 1"]);
+    assert_eq!(messages(&fleet.delta(&first, &fleet.newest()).unwrap()), ["+b 1"]);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn sessions_share_an_encoded_delta() {
     let mut fleet = Fleet::new(1);
     let one = fleet.publish(puts(vec![put("a", "1")])).root;
     fleet.publish(puts(vec![put("a", "2"), put("b", "1")]));
-    let (first, second) = (fleet.delta(&one).unwrap(), fleet.delta(&one).unwrap());
+    let (first, second) = (fleet.delta(&one, &fleet.newest()).unwrap(), fleet.delta(&one, &fleet.newest()).unwrap());
     assert!(Arc::ptr_eq(&first, &second));
     assert_eq!(first.chunk(0).unwrap().as_ptr(), second.chunk(0).unwrap().as_ptr());
 }
@@ -118,12 +118,12 @@ fn only_a_small_delta_outlives_its_sessions() {
     for (length, is_kept) in [(10, true), (5_000, false)] {
         let mut fleet = Fleet::new(1);
         fleet.publish(puts((0..300).map(|n| put(&n.to_string(), &"1".repeat(length))).collect()));
-        let sessions = [(); 2].map(|()| fleet.delta(&fleet.empty_root()).unwrap());
+        let sessions = [(); 2].map(|()| fleet.delta(&fleet.empty_root(), &fleet.newest()).unwrap());
         assert!(Arc::ptr_eq(&sessions[0], &sessions[1]));
         let (delta, sent) = (Arc::downgrade(&sessions[0]), messages(&sessions[0]));
         drop(sessions);
         assert_eq!(delta.upgrade().is_some(), is_kept, "bodies of {length} bytes");
-        assert_eq!(messages(&fleet.delta(&fleet.empty_root()).unwrap()), sent);
+        assert_eq!(messages(&fleet.delta(&fleet.empty_root(), &fleet.newest()).unwrap()), sent);
     }
 }
 
@@ -133,7 +133,7 @@ fn a_body_is_stored_once_however_large_the_transfer() {
     let items: Vec<_> = (0..300).map(|n| put(&format!("{n:03}"), &"1".repeat(5_000 + n))).collect();
     fleet.publish(puts(items.clone()));
     assert_eq!(fleet.body(&items[0].key).unwrap().as_ptr(), items[0].body.as_ptr());
-    let frames = fleet.delta(&fleet.empty_root()).unwrap();
+    let frames = fleet.delta(&fleet.empty_root(), &fleet.newest()).unwrap();
     let last = [(); 2].map(|()| frames.chunk(frames.chunks() - 1).unwrap());
     assert!(last[0] == last[1] && last[0].as_ptr() != last[1].as_ptr(), "the delta does not keep its last chunk");
     let mut bytes = Bytes::from((0..).map_while(|index| frames.chunk(index)).flatten().collect::<Vec<u8>>());
@@ -151,7 +151,7 @@ fn whole_buckets_are_sent_for_what_differs() {
     let mut agent = fleet.tree().clone();
     agent.insert(key("r7"), Digest::of(b"other"));
     agent.insert(key("stray"), Digest::of(b"stray"));
-    let frames = fleet.replacement(agent.bucket_digests());
+    let frames = fleet.replacement(agent.bucket_digests(), &fleet.newest());
     assert_eq!(frames.base(), agent.root());
     let (of_r7, of_stray) = (key("r7").bucket(), key("stray").bucket());
     let mut expected = vec![of_r7, of_stray];
@@ -171,9 +171,9 @@ fn a_secret_is_sent_with_its_first_reference_and_deleted_with_its_last() {
     let one = fleet.publish(puts(vec![put("x", "1")])).root;
     let given = vec![(secret.digest(), secret.clone())];
     let two = fleet.publish(FleetChange { puts: vec![named("a", "1")], secrets: given, ..FleetChange::default() }).root;
-    assert_eq!(messages(&fleet.delta(&one).unwrap()), ["*key", "+a 1"]);
+    assert_eq!(messages(&fleet.delta(&one, &fleet.newest()).unwrap()), ["*key", "+a 1"]);
     fleet.publish(puts(vec![named("b", "1")]));
-    let frames = fleet.delta(&two).unwrap();
+    let frames = fleet.delta(&two, &fleet.newest()).unwrap();
     assert_eq!(messages(&frames), ["+b 1"], "an agent with the base has the key");
     assert_eq!(frames.blobs(&[secret.digest()]).unwrap().len(), 1, "the agent may still request it");
     let unnamed = Digest::of(b"another fleet's key");
@@ -182,7 +182,7 @@ fn a_secret_is_sent_with_its_first_reference_and_deleted_with_its_last() {
     let drop = FleetChange { drop_secrets: vec![secret.digest()], removes: vec![key("a")], ..FleetChange::default() };
     assert_eq!(fleet.publish(drop).missing_secrets, []);
     let empty = fleet.empty_root();
-    assert_eq!(messages(&fleet.delta(&empty).unwrap())[0], "*key");
+    assert_eq!(messages(&fleet.delta(&empty, &fleet.newest()).unwrap())[0], "*key");
     fleet.publish(removes(&["b"]));
     let missing = fleet.publish(puts(vec![named("c", "1")])).missing_secrets;
     assert_eq!(missing, [secret.digest()], "the deleted secret is reported as missing");
@@ -214,8 +214,8 @@ fn history_is_bounded_and_an_old_base_is_forgotten() {
         recent = fleet.root();
         fleet.publish(puts(vec![put("a", &n.to_string())]));
     }
-    assert!(fleet.delta(&oldest).is_none());
-    assert_eq!(messages(&fleet.delta(&recent).unwrap()), ["+a 5000"]);
+    assert!(fleet.delta(&oldest, &fleet.newest()).is_none());
+    assert_eq!(messages(&fleet.delta(&recent, &fleet.newest()).unwrap()), ["+a 5000"]);
 }
 
 #[test]
@@ -283,10 +283,13 @@ fn a_changed_body_is_sent_as_a_patch_if_shorter() {
     let two = fleet.publish(puts(vec![put("a", &text("/v2")), put("b", "2")])).root;
     let head = text("").find("\"]").unwrap() + 2;
     let tail = text("").len() - head + 2;
-    assert_eq!(messages(&fleet.delta(&one).unwrap()), [format!("~a {head} {} 2", tail), "+b 2".to_owned()]);
+    assert_eq!(
+        messages(&fleet.delta(&one, &fleet.newest()).unwrap()),
+        [format!("~a {head} {} 2", tail), "+b 2".to_owned()]
+    );
     fleet.publish(puts(vec![put("a", &text("/v3/more"))]));
-    assert_eq!(messages(&fleet.delta(&two).unwrap()), [format!("~a {head} {} 3/more", tail)]);
-    let whole = messages(&fleet.replacement(Tree::default().bucket_digests()));
+    assert_eq!(messages(&fleet.delta(&two, &fleet.newest()).unwrap()), [format!("~a {head} {} 3/more", tail)]);
+    let whole = messages(&fleet.replacement(Tree::default().bucket_digests(), &fleet.newest()));
     assert!(whole.iter().all(|change| change.starts_with('+')), "whole buckets have whole bodies: {whole:?}");
 }
 
@@ -326,7 +329,7 @@ proptest! {
         }
         let (_, last) = states.last().unwrap().clone();
         for (root, mut state) in states {
-            for change in messages(&fleet.delta(&root).expect("remembered")) {
+            for change in messages(&fleet.delta(&root, &fleet.newest()).expect("remembered")) {
                 match change.split_at(1) {
                     ("+", rest) => {
                         let (name, body) = rest.split_once(' ').unwrap();

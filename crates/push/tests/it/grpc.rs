@@ -221,7 +221,7 @@ impl TestAgent {
                         self.volume.change_members(&set, &change, digest).unwrap();
                         inputs.push(Input::MembersApplied { seq, root: self.volume.member_tree.root() });
                     }
-                    Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::Close(_) => {}
+                    Effect::Welcomed { .. } | Effect::SampleTraffic | Effect::LeaderUnsure | Effect::Close(_) => {}
                 }
             }
         }

@@ -102,6 +102,7 @@ fn up() -> impl Strategy<Value = Up> {
                 member_seq,
                 member_root,
                 proxy_down: member_seq % 2 == 1,
+                traffic: None,
             })
         }),
         bytes().prop_map(|bucket_digests| Up::MemberBuckets(MemberBuckets { bucket_digests })),
@@ -162,7 +163,7 @@ fn down() -> impl Strategy<Value = Down> {
         ),
         (number(), number(), text()).prop_map(|(epoch, seq, set_name)| Down::Drop(Drop { epoch, seq, set_name })),
         (number(), target(), number(), digest()).prop_map(|(epoch, target, member_seq, member_root)| {
-            Down::Heartbeat(Heartbeat { epoch, target, member_seq, member_root })
+            Down::Heartbeat(Heartbeat { epoch, target, member_seq, member_root, sample_traffic: member_seq % 2 == 1 })
         }),
         Just(Down::SendBuckets(SendBuckets {})),
         Just(Down::SendMemberBuckets(SendMemberBuckets {})),

@@ -223,6 +223,8 @@ impl Model {
     /// Another controller takes over with the same state and a higher epoch.
     pub fn failover(&mut self) {
         let mut fleet = Fleet::new(self.fleet.epoch() + 1);
+        // The load gate keeps deleted member sets for as long as an agent may need them.
+        (0..self.nodes.len()).for_each(|at| self.fleet.agent_left(&format!("uid-{at}")));
         if self.fleet.is_published() {
             fleet.publish(FleetChange {
                 puts: self
@@ -450,7 +452,7 @@ fn work(
             inputs.push(Input::MembersApplied { seq, root: volume.member_tree.root() });
             Some(Next::Inputs(inputs))
         }
-        Effect::Welcomed { .. } | Effect::LeaderUnsure => None,
+        Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => None,
         Effect::Close(close) => {
             closes.push(close);
             Some(Next::Dead)

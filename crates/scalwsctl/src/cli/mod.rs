@@ -15,8 +15,8 @@ pub use acme::{ACME_NAMESPACE, AcmeArguments};
 pub use explain::ExplainArguments;
 pub use migrate::{MigrateArguments, TargetApi};
 pub use query::{
-    AgentsArguments, CheckArguments, DumpArguments, Format, HostsArguments, Namespaces, StatusArguments,
-    TargetArguments, WaitArguments, WhyArguments,
+    AgentsArguments, CheckArguments, DiffArguments, DumpArguments, Format, HistoryArguments, HostsArguments,
+    Namespaces, PromoteArguments, StatusArguments, TargetArguments, WaitArguments, WhyArguments,
 };
 
 /// The parsed command line.
@@ -68,8 +68,9 @@ Examples:
   cp new.yaml DIR/ && scalwsctl wait --state STATEDIR
 
 Exit codes: 0 nothing is pending (with --strict: and everything is live),
-1 timed out (lists lagging agents), --strict failed, or the named object
-is missing or not ours, 3 updates are paused.")]
+1 timed out (lists lagging agents), --strict failed, a fleet's settings were rolled back
+or rejected, or the named object is missing or not ours,
+3 a deletion awaits `scalwsctl confirm`.")]
     Wait(WaitArguments),
     /// Show where an object is live, and the reason wherever it is not.
     #[command(after_help = "Examples:
@@ -95,6 +96,34 @@ Exit codes: 0 forwarded, redirected or a CORS preflight, 1 the proxy rejects som
 4 the controller is unreachable, the configuration is not live on every proxy, or it may be stale."
     )]
     Explain(Box<ExplainArguments>),
+    /// Show what changed, when, by which field manager, and when it was live.
+    #[command(
+        after_help = "Each controller replica keeps the latest 2,000 changes in memory. This is not an audit log.
+Endpoint changes are not listed, and the values of Secrets, headers and settings are never shown.
+
+Examples:
+  scalwsctl history
+  scalwsctl history --host shop.example.com
+  scalwsctl history ingress/web -n shop -o json
+
+Exit codes: 0 success, 1 the controller is unreachable."
+    )]
+    History(HistoryArguments),
+    /// Show what manifests would change in the running fleets, without applying them.
+    #[command(after_help = "Lists added, removed and redirected hosts and routes, lost protections, and conflicts.
+Each object replaces the one with its name, and other kinds than the controller's are ignored.
+The manifests, including Secrets, are sent to the controller.
+
+Examples:
+  scalwsctl diff -f shop.yaml -n shop
+  helm template shop charts/shop | scalwsctl diff -f - -n shop
+  scalwsctl diff -f manifests/ -o json | jq '.effects[] | select(.kind == \"protection_lost\")'
+
+Exit codes, as for `kubectl diff`: 0 no differences, 1 differences, above 1 an error.")]
+    Diff(DiffArguments),
+    /// Manage the staged rollout of a fleet's settings.
+    #[command(subcommand, after_help = "Example:\n  scalwsctl rollout promote\n\nExit codes: 0 success, 1 failure.")]
+    Rollout(RolloutCommand),
     /// List the agents of each fleet, unhealthy ones first.
     #[command(
         after_help = "APPLIED is the agent's active generation, LAG the time from publishing it to the ACK or NACK,
@@ -171,7 +200,7 @@ Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused or needs a 
 2 several installations match, 4 some input was unreadable or an unrendered Helm release, or no Ingress was found."
     )]
     Migrate(MigrateArguments),
-    /// Approve a mass deletion that the controller paused.
+    /// Approve a mass deletion that the controller paused, or the deletion of a class or CRD.
     #[command(after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  \
              scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was paused), 1 the controller is unreachable.")]
     Confirm(TargetArguments),
@@ -278,6 +307,23 @@ pub struct LintArguments {
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,
+}
+
+/// `scalwsctl rollout`.
+#[derive(Debug, Subcommand)]
+pub enum RolloutCommand {
+    /// Release the settings that are being tried, or were rolled back, to all proxies now.
+    #[command(
+        after_help = "To promote a change in the same commit, give the ProxyFleet's annotation scalws.io/promote a new value.
+
+Examples:
+  scalwsctl rollout promote
+  scalwsctl rollout promote --fleet scalws-system/scalws
+
+Exit codes: 0 promoted, or there was nothing to promote, 1 the settings are invalid or the controller is unreachable,
+2 several fleets match."
+    )]
+    Promote(PromoteArguments),
 }
 
 /// `scalwsctl ca`.

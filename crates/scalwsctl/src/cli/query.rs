@@ -180,3 +180,57 @@ pub struct DumpArguments {
     #[command(flatten)]
     pub target: TargetArguments,
 }
+
+/// Arguments of `scalwsctl history`.
+#[derive(Debug, Args)]
+pub struct HistoryArguments {
+    /// Show only the changes that concern this object: KIND/NAMESPACE/NAME, or KIND/NAME or KIND NAME as in kubectl.
+    #[arg(value_name = "OBJECT", num_args = 0..=2)]
+    pub object: Vec<String>,
+    /// Show only the changes that concern this namespace, or the namespace of OBJECT.
+    #[arg(short, long, value_name = "NS", value_parser = reference::name)]
+    pub namespace: Option<String>,
+    /// Show only the changes that concern this host.
+    #[arg(long, value_name = "NAME")]
+    pub host: Option<String>,
+    /// Show only the changes of this fleet.
+    #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
+    pub fleet: Option<(String, String)>,
+    /// Show the latest N changes.
+    #[arg(long, value_name = "N", default_value_t = 50)]
+    pub limit: usize,
+    /// Output format; `wide` lists up to 20 effects of each change instead of 5.
+    #[arg(short, long, value_enum, default_value_t)]
+    pub output: Format,
+    /// The controller to query.
+    #[command(flatten)]
+    pub target: TargetArguments,
+}
+
+/// Arguments of `scalwsctl diff`.
+#[derive(Debug, Args)]
+pub struct DiffArguments {
+    /// A manifest file, a directory of them, or `-` for standard input. May be repeated.
+    #[arg(short, long, value_name = "FILE", required = true)]
+    pub filename: Vec<PathBuf>,
+    /// Namespace of the objects that name none [default: the context's namespace, or `default`].
+    #[arg(short, long, value_name = "NS", value_parser = reference::name)]
+    pub namespace: Option<String>,
+    /// Output format; `wide` lists every effect instead of 100.
+    #[arg(short, long, value_enum, default_value_t)]
+    pub output: Format,
+    /// The controller to query.
+    #[command(flatten)]
+    pub target: TargetArguments,
+}
+
+/// Arguments of `scalwsctl rollout promote`.
+#[derive(Debug, Args)]
+pub struct PromoteArguments {
+    /// The fleet. Required if several have settings to promote.
+    #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
+    pub fleet: Option<(String, String)>,
+    /// The controller to query.
+    #[command(flatten)]
+    pub target: TargetArguments,
+}

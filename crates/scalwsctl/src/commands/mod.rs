@@ -5,11 +5,14 @@ mod ca;
 mod check;
 mod confirm;
 mod crds;
+mod diff;
 mod dump;
 mod explain;
+mod history;
 mod hosts;
 mod join_token;
 mod lint;
+mod promote;
 mod status;
 mod top;
 mod wait;
@@ -19,7 +22,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 
-use crate::cli::{Arguments, CaCommand, Command, TargetArguments};
+use crate::cli::{Arguments, CaCommand, Command, RolloutCommand, TargetArguments};
 use crate::client::{ClientError, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::output::{print_error, print_note, print_out, sanitize};
@@ -43,6 +46,15 @@ pub fn run(arguments: Arguments) -> ExitCode {
         }
         Command::Hosts(arguments) => {
             run_with_target(&arguments.target, FAILED, async |at| hosts::run(at, arguments).await)
+        }
+        Command::History(arguments) => {
+            run_with_target(&arguments.target, FAILED, async |at| history::run(at, arguments).await)
+        }
+        Command::Diff(arguments) => {
+            run_with_target(&arguments.target, UNKNOWN, async |at| diff::run(at, arguments).await)
+        }
+        Command::Rollout(RolloutCommand::Promote(arguments)) => {
+            run_with_target(&arguments.target, FAILED, async |at| promote::run(at, arguments).await)
         }
         Command::Top(at) => run_with_target(at, FAILED, top::run),
         Command::Check(arguments) => {

@@ -43,10 +43,14 @@ pub(super) async fn fetch(controller: &mut Controller, target: &Target) -> Resul
 
 fn render(document: &Document, target: &Target, wide: bool, paint: Paint) -> String {
     let mut out = String::new();
-    if let Some(why) = &document.paused {
+    for why in document.paused.iter().chain(&document.unconfirmed) {
         out += &format!("{} {}\n\n", paint.bad("PAUSED"), paused_message(why, target));
     }
     for fleet in &document.fleets {
+        if let Some(rollout) = fleet.rollout.as_ref().filter(|rollout| rollout.state.is_progressing()) {
+            out +=
+                &format!("{} {}\n", paint.warn("ROLLOUT"), sanitize(&format!("{}: {}", fleet.name, rollout.message)));
+        }
         out += &format!("{}\n", agents::render(fleet, wide, wide, paint));
     }
     out += &objects::render(&document.objects, wide, paint);

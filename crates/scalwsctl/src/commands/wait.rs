@@ -3,17 +3,19 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use status::{AcmeState, Served, WaitRequest, WaitResponse};
+use status::{AcmeState, RolloutState, Served, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
 use super::{paused_message, why};
 use crate::cli::{Format, WaitArguments, reference};
 use crate::client::{ClientError, Controller, Target};
 use crate::exit_code::{FAILED, PAUSED, SUCCESS, USAGE};
-use crate::output::{Paint, columns, count, objects, print_error, sanitize, show};
+use crate::output::{Paint, columns, count, objects, print_error, print_note, sanitize, show};
 
 /// The minimum time left for a retry. A shorter attempt would replace a useful response with "still reading".
 const MIN_RETRY_TIME: Duration = Duration::from_millis(250);
+/// The interval at which a long wait looks for rollouts.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// How far past the deadline a response may arrive.
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -26,13 +28,24 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
         }
     };
     let mut controller = Controller::announced(target.clone());
-    let response = final_response(&mut controller, request, arguments).await?;
-    if response.live || matches!(arguments.output, Format::Json | Format::Yaml) {
+    let response = tokio::select! {
+        response = final_response(&mut controller, request, arguments) => response?,
+        never = report_rollouts(target) => match never {},
+    };
+    let is_decided = response.paused.is_some() || !response.rolled_back.is_empty();
+    if response.live && !is_decided || matches!(arguments.output, Format::Json | Format::Yaml) {
         show(arguments.output, &response, |wide, paint| render_result(&response, wide, paint))?;
     }
     if let Some(why) = &response.paused {
-        print_error(&format!("updates are paused: {}", paused_message(&why.message, target)));
+        let what = if response.live { "a deletion is paused" } else { "updates are paused" };
+        print_error(&format!("{what}: {}", paused_message(&why.message, target)));
         return Ok(PAUSED);
+    }
+    if !response.rolled_back.is_empty() {
+        for (fleet, why) in &response.rolled_back {
+            print_error(&sanitize(&format!("ProxyFleet {fleet}: {why}")));
+        }
+        return Ok(FAILED);
     }
     if !response.live {
         let who = render_lagging(&response, arguments.output == Format::Wide);
@@ -51,6 +64,22 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
         }
     }
     Ok(if arguments.strict && (response.unserved > 0 || response.objects == 0) { FAILED } else { SUCCESS })
+}
+
+/// Prints a note for each trial of a fleet's settings, which makes the wait take seconds.
+async fn report_rollouts(target: &Target) -> std::convert::Infallible {
+    let mut controller = Controller::at(target.clone());
+    let mut printed = std::collections::BTreeSet::new();
+    loop {
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
+        for fleet in controller.overview().await.map(|overview| overview.fleets).unwrap_or_default() {
+            let Some(rollout) = fleet.rollout.filter(|rollout| rollout.state == RolloutState::Trying) else { continue };
+            let note = sanitize(&format!("ProxyFleet {}: {}", fleet.name, rollout.message));
+            if printed.insert(note.clone()) {
+                print_note(&note);
+            }
+        }
+    }
 }
 
 /// Builds the request. Also returns `Kind/namespace/name` if the arguments name an object.

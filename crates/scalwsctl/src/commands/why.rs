@@ -7,8 +7,9 @@ use http::{Method, StatusCode};
 use status::{AgentLiveness, BackendStatus, EventType, Failure, ObjectStatus, Served, Why};
 
 use super::agents::{fallback_note, state_cell};
+use super::history;
 use crate::cli::{WhyArguments, reference};
-use crate::client::{Controller, Target};
+use crate::client::{Controller, Target, with_timeout};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::output::columns::{self, cell, styled};
 use crate::output::health::StatusExt as _;
@@ -23,8 +24,11 @@ pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8>
             return Ok(USAGE);
         }
     };
-    let why = fetch(&mut Controller::announced(target.clone()), &object).await?;
-    let Some(why) = why else { return Ok(FAILED) };
+    let mut controller = Controller::announced(target.clone());
+    let Some(mut why) = fetch(&mut controller, &object).await? else { return Ok(FAILED) };
+    // An older controller has no history.
+    let query = [("object", object), ("limit", "3".to_owned())];
+    why.changes = with_timeout("the controller", history::fetch(&mut controller, &query)).await.unwrap_or_default();
     show(arguments.output, &why, |wide, paint| render(&why, wide, paint))?;
     Ok(match (&why.stale_reason, why.live) {
         (Some(_), _) => UNKNOWN,
@@ -96,9 +100,14 @@ fn render(why: &Why, wide: bool, paint: Paint) -> String {
         [cell(&backend.service), endpoints]
     };
     let backends: Vec<_> = why.backends.iter().map(backend).collect();
+    let mut changes = history::render(&why.changes, wide, paint);
+    if !changes.is_empty() {
+        changes.insert_str(0, &format!("\n{}\n", paint.strong("LATEST CHANGES")));
+    }
     let parts = [head, agents(why, wide, paint), columns::render(["BACKEND", "READY ENDPOINTS"], &backends, paint)];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
         + &certificates::render(std::slice::from_ref(&why.object), wide, paint)
+        + &changes
 }
 
 fn agents(why: &Why, wide: bool, paint: Paint) -> String {

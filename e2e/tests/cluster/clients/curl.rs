@@ -97,3 +97,15 @@ fn a_client_ca_and_a_default_certificate_of_another_namespace_are_used_while_gra
     .with_context(|| up.logs())?;
     up.stop()
 }
+
+#[test]
+fn the_example_shows_a_bad_change_being_rolled_back() -> Result<()> {
+    let shop = Shop::copy()?;
+    let up = shop.up(&Options { replicas: 4, ..Options::default() })?;
+    let mut script = std::process::Command::new("sh");
+    script.arg(shop.manifests().join("bad-change.sh")).env("PORT", up.file().http.to_string());
+    script.env("STATE", shop.state()).env("SCALWSCTL", e2e::process::program("scalwsctl")?);
+    let (output, errors) = program::run(&mut script).with_context(|| up.logs())?;
+    ensure!(output.contains("exited with 1") && errors.contains("rolled back"), "{output}{errors}");
+    up.wait()
+}

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::{CONTROLLER_RBAC, DISCOVERY_TIMEOUT, gateway_api_crds};
 use e2e::http_client::get;
+use e2e::operator::Operator;
 use e2e::replicas::controller::Replica;
 use e2e::replicas::environment::Environment;
 use e2e::replicas::proxy::Proxy;
@@ -169,6 +170,32 @@ fn crds_that_are_installed_after_the_controller_started_are_served() -> Result<(
     ensure!(fixture.response(18080, STILL) == Some(404), "the Ingress is served on an extra port");
     fixture.check_policy().with_context(|| controller.logs())?;
     Ok(())
+}
+
+#[test]
+fn the_routes_of_a_deleted_crd_stay_until_an_operator_confirms() -> Result<()> {
+    let Some(fixture) = Fixture::start("v1.7.0/standard")? else { return Ok(()) };
+    let plane = &fixture.environment.plane;
+    fixture.install_gateway_api()?;
+    let (controller, _proxy) = fixture.run(&[])?;
+    fixture.wait_for_gateway_api().with_context(|| controller.logs())?;
+    let operator = Operator::new(None)?;
+    let run = |line: &str, code, wanted: &[&str]| {
+        operator.run(&format!("{line} --socket {}", controller.socket().display()), code, wanted)
+    };
+    // A tenant's own deletion takes effect.
+    plane.kubectl(&["delete", "httproute/web", "--namespace=team"])?;
+    fixture.wait_status(ROUTED, "/", 404)?;
+    plane.apply(OBJECTS)?;
+    fixture.wait_served(80, ROUTED)?;
+
+    plane.kubectl(&["delete", "crd/httproutes.gateway.networking.k8s.io"])?;
+    run("wait", 3, &["the CRD of HTTPRoute was deleted"]).with_context(|| controller.logs())?;
+    plane.kubectl(&["delete", "ingress/still", "--namespace=team"])?;
+    fixture.wait_status(STILL, "/", 404)?;
+    ensure!(fixture.response(80, ROUTED) == Some(200), "the route was removed\n{}", controller.logs());
+    run("confirm", 0, &[])?;
+    fixture.wait_status(ROUTED, "/", 404).with_context(|| controller.logs())
 }
 
 #[test]

@@ -128,6 +128,11 @@ fn dashboard_queries(name: &str) -> Result<Vec<(String, String)>> {
             queries.push((query, text(&target["legendFormat"]).to_owned()));
         }
     }
+    // Grafana takes the value as a time in milliseconds, which must be recent.
+    for annotation in items(&dashboard["annotations"]["list"]) {
+        let query = format!("({}) / 1000 + {DAY} - time()", text(&annotation["expr"]));
+        queries.push((query, text(&annotation["titleFormat"]).to_owned()));
+    }
     for variable in items(&dashboard["templating"]["list"]).filter(|variable| variable["type"] == "query") {
         let arguments = text(&variable["query"]).strip_prefix("label_values(").and_then(|rest| rest.strip_suffix(')'));
         let Some((metric, label)) = arguments.and_then(|arguments| arguments.rsplit_once(',')) else {

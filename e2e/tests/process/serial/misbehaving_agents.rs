@@ -97,7 +97,8 @@ async fn run_session(mut link: Link, behavior: Behavior, publish: watch::Sender<
                         inputs.insert(0, Input::MembersApplied { seq, root: stored.members.root() });
                     }
                     Effect::Close(_) => return Ok(()),
-                    Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure => {}
+                    Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => {
+                    }
                 }
             }
             if behavior == Behavior::StopsReading {

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its figures")]
 
 mod conformance;
+mod gate;
 mod properties;
 mod sessions;
 mod settle;

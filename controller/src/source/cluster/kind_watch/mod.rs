@@ -148,6 +148,10 @@ impl<T: Watched> KindWatch<T> {
         std::mem::take(&mut self.outputs)
     }
 
+    pub(super) fn has_outputs(&self) -> bool {
+        !self.outputs.is_empty()
+    }
+
     /// Returns the current state.
     pub fn state(&self) -> State {
         match self.phase {

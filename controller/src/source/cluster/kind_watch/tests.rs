@@ -52,6 +52,7 @@ fn item(name: u8, state: &ObjectState) -> Item {
     let object = if state.readable { Ok(object(name, state)) } else { Err("unreadable".to_owned()) };
     Item {
         written: None,
+        writer: None,
         stored: None,
         key: key(name),
         uid: Uid::from(&*state.uid.to_string()),

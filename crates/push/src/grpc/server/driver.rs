@@ -238,7 +238,7 @@ impl<H: SessionHandler> Driver<H> {
 
     fn next_message(&mut self) -> Option<ControllerMessage> {
         let Driver { listener, fleet, state, subscription, .. } = self;
-        let (events, push, mut message) = fleet.with(|fleet| {
+        let (events, push, mut message) = fleet.change(|fleet| {
             let now = listener.now_ms();
             let events = state.sync_role(listener.handler.still_leads(), now, fleet);
             let message = state.session.poll(now, fleet);
@@ -258,7 +258,7 @@ impl<H: SessionHandler> Driver<H> {
 
     fn step(&mut self, input: Input) {
         let Driver { listener, fleet, state, .. } = self;
-        let (first, later) = fleet.with(|fleet| {
+        let (first, later) = fleet.change(|fleet| {
             let now = listener.now_ms();
             (state.sync_role(listener.handler.still_leads(), now, fleet), state.session.step(now, input, fleet))
         });

@@ -64,12 +64,16 @@ impl SharedFleet {
         self.change(|fleet| fleet.publish(change))
     }
 
-    /// Runs a closure that publishes, then wakes the sessions that are not waiting for an ACK in a changed lane.
+    /// Runs a closure that may publish or open the load gate, then wakes the sessions that are not waiting for an ACK in a changed lane.
     pub fn change<T>(&self, publish: impl FnOnce(&mut Fleet) -> T) -> T {
-        let lanes = |fleet: &Fleet| ((fleet.serial(), fleet.may_push()), fleet.members().version());
+        let lanes =
+            |fleet: &Fleet| ((fleet.serial(), fleet.may_push(), fleet.gate.revision()), fleet.members().version());
         let (before, value, after) = self.with(|fleet| (lanes(fleet), publish(fleet), lanes(fleet)));
         let configuration = before.0 != after.0;
         let members = before.1 != after.1;
+        if before == after {
+            return value;
+        }
         self.wake_if(|subscriber| {
             configuration && subscriber.configuration.load(Ordering::Relaxed)
                 || members && subscriber.members.load(Ordering::Relaxed)

@@ -39,6 +39,18 @@ pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) ->
                 ),
                 None => check.ok("the leader is reachable and publishing"),
             });
+            findings.extend(overview.unconfirmed.iter().map(|why| {
+                Check("deletions")
+                    .failed(why.clone(), format!("if the deletion is intended: {}", suggestion("confirm", target)))
+            }));
+            for fleet in &overview.fleets {
+                findings.extend(fleet.rollout.iter().filter(|rollout| rollout.state.is_stalled()).map(|rollout| {
+                    Check("rollout").failed(
+                        format!("ProxyFleet {}: {}", fleet.name, rollout.message),
+                        "fix or revert the ProxyFleet",
+                    )
+                }));
+            }
             findings.extend(overview.fleets.iter().flat_map(|fleet| agents(fleet, target)));
             findings.push(versions(overview));
             let check = Check("objects");

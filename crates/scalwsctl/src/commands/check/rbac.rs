@@ -57,7 +57,15 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
 }
 
 fn is_cluster_scoped(resource: &str) -> bool {
-    matches!(resource, "namespaces" | "tokenreviews" | "ingressclasses" | "gatewayclasses" | "gatewayclasses/status")
+    matches!(
+        resource,
+        "namespaces"
+            | "tokenreviews"
+            | "customresourcedefinitions"
+            | "ingressclasses"
+            | "gatewayclasses"
+            | "gatewayclasses/status"
+    )
 }
 
 /// Builds a SubjectAccessReview `spec` with this installation's resource names. `scope` is a namespace, or `None` for

@@ -2,6 +2,7 @@
 //! key rotation and node failures.
 
 mod gateway_fleets;
+mod safe_changes;
 mod troubleshooting;
 
 use std::fs;
@@ -347,6 +348,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     if nightly() {
         lose_a_node(&release, &runtime)?;
     }
+    safe_changes::make_mistakes(&release, &admin).with_context(|| release.logs())?;
 
     release.plane.helm(&[&["uninstall", "scalws", "--wait"], NAMESPACE].concat())?;
     until(TIMEOUT, "nothing runs any more", || {
@@ -355,6 +357,8 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     .with_context(|| release.logs())?;
     let left = release.kubectl(&["get", "secrets,configmaps", "--output=name"])?;
     ensure!(left.contains("secret/scalws-ca"), "uninstalling deleted the CA Secret: {left}");
+
+    safe_changes::delete_ingresses(&release)?;
 
     // Reinstall with default lifetimes, because short certificates make each agent reconnect four times a minute.
     release.kubectl(&["delete", "secret/scalws-ca", "configmap/scalws-ca-bundle"])?;

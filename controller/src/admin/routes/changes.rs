@@ -1,0 +1,94 @@
+//! Handles the requests for the history, for a preview of manifests, and for the promotion of settings.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::Response;
+use http::{StatusCode, Uri};
+
+use super::{Api, SYNCING, blocking, failure, json};
+use crate::changes::preview::preview;
+use crate::pipeline::Stopped;
+use crate::report::Report;
+use crate::report::history::Query;
+
+/// The maximum size of the manifests of a preview.
+const MANIFEST_BYTES_MAX: usize = 16 << 20;
+
+fn parameter(uri: &Uri, name: &str) -> Option<String> {
+    let mut pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+    pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
+}
+
+impl Api {
+    /// Returns the response of a replica that is not serving agents.
+    fn unless_serving(&self) -> Option<Response> {
+        if !self.status.report.read(Report::leads) {
+            return Some(self.not_leading());
+        }
+        (!self.status.fleets.is_published()).then(|| failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING))
+    }
+}
+
+pub(super) async fn history(State(api): State<Api>, uri: Uri) -> Response {
+    if let Some(response) = api.unless_serving() {
+        return response;
+    }
+    let [fleet, namespace, host, object, limit] =
+        ["fleet", "namespace", "host", "object", "limit"].map(|name| parameter(&uri, name));
+    let host = host.map(|host| host.split(':').next().unwrap_or_default().to_ascii_lowercase());
+    let query = Query { fleet, namespace, host, object };
+    let limit = limit.and_then(|limit| limit.parse().ok()).unwrap_or(usize::MAX);
+    blocking(move || {
+        let shared = &api.status.report;
+        let changes = shared.update(|report| {
+            report.check_history(shared.now_us());
+            report.changes(&query, limit, shared.now_us())
+        });
+        json(StatusCode::OK, &changes)
+    })
+    .await
+}
+
+pub(super) async fn promote(State(api): State<Api>, uri: Uri) -> Result<Response, Stopped> {
+    if let Some(response) = api.unless_serving() {
+        return Ok(response);
+    }
+    // The operator means the settings that were applied before this request.
+    api.worker.rescan().await?;
+    let promoted = api.worker.promote(parameter(&uri, "fleet")).await?;
+    Ok(json(StatusCode::OK, &Vec::from_iter(promoted.iter().map(ToString::to_string))))
+}
+
+pub(super) async fn diff(State(api): State<Api>, body: Body) -> Result<Response, Stopped> {
+    let Ok(body) = axum::body::to_bytes(body, MANIFEST_BYTES_MAX).await else {
+        return Ok(failure(StatusCode::PAYLOAD_TOO_LARGE, "the manifests exceed 16 MiB; split them"));
+    };
+    if let Some(response) = api.unless_serving() {
+        return Ok(response);
+    }
+    let permit = Arc::clone(&api.previews).acquire_owned().await.map_err(|_| Stopped)?;
+    // A second translation needs at most as much memory as the first, and must not end the leader.
+    if process::usage::resident_bytes()
+        .zip(process::usage::memory_limit())
+        .is_some_and(|(used, limit)| used.unsigned_abs() > limit / 2)
+    {
+        let message = "the controller uses more than half of its memory limit; raise the limit to use diff";
+        return Ok(failure(StatusCode::INSUFFICIENT_STORAGE, message));
+    }
+    api.worker.rescan().await?;
+    let (cluster, translation) = api.worker.snapshot().await?;
+    Ok(blocking(move || {
+        let _permit = permit;
+        // The error text could quote a Secret.
+        let Ok(objects) = serde_json::from_slice(&body) else {
+            return failure(StatusCode::BAD_REQUEST, "expected a JSON list of Kubernetes objects");
+        };
+        match preview(cluster, &translation, objects) {
+            Ok(diff) => json(StatusCode::OK, &diff),
+            Err(why) => failure(StatusCode::UNPROCESSABLE_ENTITY, why),
+        }
+    })
+    .await)
+}

@@ -1,0 +1,38 @@
+//! Names the fields in which two values differ, without their values, which may be credentials.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use serde_json::Value;
+
+/// Deeper keys may be data, such as the names of headers.
+const DEPTH_MAX: usize = 3;
+const NAMED_MAX: usize = 8;
+
+/// Returns a list such as `hsts.enabled, tls.versions`, which is empty if the values are equal.
+pub(crate) fn changed_fields(old: &impl Serialize, new: &impl Serialize) -> String {
+    let mut fields = Vec::new();
+    let old = serde_json::to_value(old).unwrap_or_default();
+    compare(&old, &serde_json::to_value(new).unwrap_or_default(), &mut Vec::new(), &mut fields);
+    if fields.len() > NAMED_MAX {
+        let more = fields.split_off(NAMED_MAX).len();
+        return format!("{} and {more} more", fields.join(", "));
+    }
+    fields.join(", ")
+}
+
+fn compare(old: &Value, new: &Value, path: &mut Vec<String>, fields: &mut Vec<String>) {
+    if old == new {
+        return;
+    }
+    let keys: BTreeSet<_> = [old, new].into_iter().filter_map(Value::as_object).flat_map(|map| map.keys()).collect();
+    let is_added_or_removed = !path.is_empty() && (old.is_null() || new.is_null());
+    if keys.is_empty() || is_added_or_removed || path.len() == DEPTH_MAX {
+        return fields.push(path.join("."));
+    }
+    for key in keys {
+        path.push(config::text::sanitize(key, 64));
+        compare(&old[key], &new[key], path, fields);
+        path.pop();
+    }
+}

@@ -1,0 +1,13 @@
+//! Describes what a change does to the configuration, for `scalwsctl history` and `scalwsctl diff` (ADR 0107).
+//!
+//! `summary` compares two configurations, with the help of `routes`. `recorder` applies it to each publication, and
+//! `preview` to a translation that is never published.
+
+mod address_ranges;
+mod fields;
+pub(crate) mod preview;
+pub(crate) mod recorder;
+mod routes;
+mod summary;
+
+pub(crate) use fields::changed_fields;
