@@ -47,6 +47,7 @@ impl TelemetryFixture {
         }
         // Slow enough for the write queue to be visible.
         environment.config.more.push("--status-rate=1".to_owned());
+        environment.plane.define_fleets()?;
         let workload = environment.runtime.block_on(Workload::create(environment.client.clone(), 10, 4, ENDPOINT))?;
         let controller = Replica::start(environment.runtime.handle(), 1, &environment.config)?;
         let token = std::fs::read_to_string(&environment.tokens[0])?;

@@ -64,6 +64,7 @@ fn every_metric_is_exported_and_changes() -> Result<()> {
     refusals(&fixture)?;
     bad_connections(&fixture)?;
     reconnect_storm(&fixture)?;
+    mistakes(&fixture)?;
     controller_failures(&mut fixture)?;
 
     let (moved, labels) = (fixture.moved.borrow(), fixture.labels.borrow());
@@ -246,6 +247,26 @@ fn reconnect_storm(fixture: &TelemetryFixture) -> Result<()> {
     fixture.is("scalws_controller_agent_stuck", 20)?;
     drop(agent_group);
     fixture.rises("scalws_controller_disconnects_total reason=gone")
+}
+
+fn mistakes(fixture: &TelemetryFixture) -> Result<()> {
+    let plane = &fixture.environment.plane;
+    let fleet = "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {name: default, namespace: scalws}\n\
+                 spec:\n  workload: {kind: Deployment, name: proxies}\n";
+    plane.apply(fleet)?;
+    fixture.rises("scalws_controller_last_change_timestamp_seconds kind=ProxyFleet")?;
+    plane.apply(&format!("{fleet}  settings: {{globalAuth: {{url: 'http://sso.test/$unknown'}}}}\n"))?;
+    fixture.is("scalws_controller_rollout_stalled reason=SettingInvalid", 1)?;
+    plane.apply(fleet)?;
+    fixture.is("scalws_controller_rollout_stalled", 0)?;
+
+    plane.kubectl(&["delete", "ingressclass/nginx"])?;
+    fixture.is("scalws_controller_deletions_unconfirmed", 1)?;
+    plane.apply(
+        "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: nginx}, \
+         spec: {controller: scalws.io/ingress-controller}}",
+    )?;
+    fixture.is("scalws_controller_deletions_unconfirmed", 0)
 }
 
 fn controller_failures(fixture: &mut TelemetryFixture) -> Result<()> {
