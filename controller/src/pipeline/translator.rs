@@ -186,11 +186,11 @@ impl Translator {
         for change in changes.iter() {
             state.apply(change);
             // The step may have failed before it saw that a Secret was deleted or repaired.
-            change
-                .object_id()
-                .filter(|id| id.kind() == ObjectKind::Secret)
-                .into_iter()
-                .for_each(|id| kept.remove(id.key()));
+            if let Some(id) = change.object_id()
+                && id.kind() == ObjectKind::Secret
+            {
+                kept.remove(id.key());
+            }
         }
         for replacement in self.search(&state) {
             state.apply(&replacement);

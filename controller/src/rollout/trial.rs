@@ -281,7 +281,8 @@ mod tests {
                 let status = if fails(now_ms, canaries.contains(name)) { 403 } else { 200 };
                 let mut sample = TrafficSample::default();
                 // The baseline has no traffic after its first sample.
-                for client in (0..16).filter(|_| now_ms <= 1_000 || !canaries.is_empty()) {
+                let clients = if now_ms <= 1_000 || !canaries.is_empty() { 16 } else { 0 };
+                for client in 0..clients {
                     let host = (client % 2).to_string();
                     sample.record(&host, &host, [10, 0, 0, client].into(), status);
                 }

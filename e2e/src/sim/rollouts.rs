@@ -60,7 +60,7 @@ impl Simulation {
             if blocking.len() > 1 || self.now > end {
                 return Err(format!("{disruption:?}: the pods {blocking:?} block {user_agent}: {:?}", self.rollout()));
             }
-            if let Some(&canary) = blocking.first().filter(|_| !has_begun) {
+            if !has_begun && let Some(&canary) = blocking.first() {
                 has_begun = true;
                 let delay = self.rng.below(800);
                 self.pass(delay);
