@@ -1,6 +1,8 @@
 //! These tests run only in `cargo xtask nightly`.
 
 mod fault_pairs;
+mod migration;
+mod missed_events;
 mod oauth2_proxy;
 mod outage;
 mod release_artifacts;

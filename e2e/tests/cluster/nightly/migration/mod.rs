@@ -22,7 +22,7 @@ use testkit::{not_run, until};
 use tokio::runtime::Runtime;
 
 const WHAT: &str = "the migration guide on a real cluster";
-const GUIDE: &str = include_str!("../../../../docs/guides/migrate-from-ingress-nginx.md");
+const GUIDE: &str = include_str!("../../../../../docs/guides/migrate-from-ingress-nginx.md");
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 const INSTALLATION: &str = r#"
