@@ -96,6 +96,7 @@ impl Default for Status {
             registry: Registry::with_prefix("scalws_agent"),
         };
         let registry = &mut status.registry;
+        process::identity::register(registry);
         registry.register("connected", "1 while connected to the leading controller", status.connected.clone());
         registry.register("scalwsd_up", "1 while connected to scalwsd", status.scalwsd_up.clone());
         registry.register("epoch", "Highest epoch seen", status.epoch.clone());

@@ -2,6 +2,7 @@
 //!
 //! - [`hardening`] protects private keys in memory.
 //! - [`heartbeat`] detects a hung child process.
+//! - [`identity`] exports the version and the start time.
 //! - [`logging`] sets up the log.
 //! - [`sockets`] keeps listening sockets open across worker restarts.
 //! - [`supervisor`] restarts a worker that exits or hangs.
@@ -9,6 +10,7 @@
 
 pub mod hardening;
 pub mod heartbeat;
+pub mod identity;
 pub mod logging;
 pub mod sockets;
 pub mod supervisor;

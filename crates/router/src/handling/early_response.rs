@@ -3,6 +3,7 @@
 use config::{OverBudget, PathError};
 use http::StatusCode;
 
+use super::Reason;
 use crate::MatchError;
 
 /// Why the proxy responds without running the action of a route. The message is the reason in the access log.
@@ -92,6 +93,26 @@ impl EarlyResponse {
                 StatusCode::SERVICE_UNAVAILABLE
             }
             EarlyResponse::Loop => StatusCode::LOOP_DETECTED,
+        }
+    }
+
+    /// Returns the reason code.
+    pub fn reason(&self) -> Reason {
+        match self {
+            EarlyResponse::HealthCheck => Reason::HealthCheck,
+            EarlyResponse::Preflight => Reason::Preflight,
+            EarlyResponse::ToHttps { .. } => Reason::Redirect,
+            EarlyResponse::Rule(_) | EarlyResponse::AmbiguousRule => Reason::Rule,
+            EarlyResponse::InvalidPath(_) | EarlyResponse::AmbiguousRoute => Reason::BadRequest,
+            EarlyResponse::TooManyInterpretations | EarlyResponse::TooLargeToAuthorize(_) => Reason::External,
+            EarlyResponse::OverBudget(_) => Reason::RegexBudget,
+            EarlyResponse::TlsOnly => Reason::TlsOnly,
+            EarlyResponse::OnDenyList | EarlyResponse::NotOnAllowList => Reason::Address,
+            EarlyResponse::NoHost => Reason::NoHost,
+            EarlyResponse::NoRoute => Reason::NoRoute,
+            EarlyResponse::OtherListener | EarlyResponse::NoHttps => Reason::Misdirected,
+            EarlyResponse::HostNotLive | EarlyResponse::RouteNotLive | EarlyResponse::PolicyNotLive => Reason::NotLive,
+            EarlyResponse::Loop => Reason::Loop,
         }
     }
 

@@ -11,8 +11,10 @@ mod checks;
 mod early_response;
 mod lookup;
 mod policy;
+mod reason;
 
 pub use checks::{Check, CheckedRequest, Pending, RouteChecks};
 pub use early_response::{EarlyResponse, RuleResponse};
 pub use lookup::{Environment, HostSettings, IncomingRequest, MatchedRoute, find_route};
 pub use policy::Policy;
+pub use reason::Reason;

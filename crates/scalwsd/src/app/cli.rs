@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use http::{HeaderName, header};
 
 use crate::telemetry::access_log::{Destination, FIELDS};
 use crate::telemetry::route_metrics::RouteMetrics;
@@ -61,6 +62,9 @@ pub(super) struct Common {
     #[arg(long, value_name = "FIELDS", env = "SCALWS_ACCESS_LOG_FIELDS", value_delimiter = ',')]
     #[arg(value_parser = PossibleValuesParser::new(FIELDS))]
     pub access_log_fields: Vec<String>,
+    /// Comma-separated request headers to add to the JSON access log. Those with credentials are refused.
+    #[arg(long, value_name = "NAMES", env = "SCALWS_ACCESS_LOG_HEADERS", value_delimiter = ',', value_parser = logged_header)]
+    pub access_log_headers: Vec<HeaderName>,
     /// Maximum number of pairs of an object and a backend with their own metrics. Further pairs share an overflow
     /// series.
     #[arg(long, value_name = "N", env = "SCALWS_ROUTE_METRICS_LIMIT", default_value_t = RouteMetrics::DEFAULT_LIMIT)]
@@ -139,6 +143,14 @@ pub(super) struct Check {
     pub skip: Vec<String>,
 }
 
+fn logged_header(text: &str) -> Result<HeaderName, String> {
+    let name = HeaderName::try_from(text).map_err(|error| error.to_string())?;
+    if [header::AUTHORIZATION, header::PROXY_AUTHORIZATION, header::COOKIE].contains(&name) {
+        return Err("this header carries credentials, which must not be logged".to_owned());
+    }
+    Ok(name)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -177,6 +189,7 @@ mod tests {
         for line in [
             "scalwsd run --admin a",
             "scalwsd run --volume v --access-log-fields status,password",
+            "scalwsd run --volume v --access-log-headers x-tenant,Cookie",
             "scalwsd check",
             "scalwsd check f --volume v",
             "scalwsd check --volume v --commit 3",

@@ -1,6 +1,7 @@
 //! Assembles the proxy, serves until shutdown, and drains connections.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -81,7 +82,17 @@ impl Worker {
             self.loader.drain().await;
             self.proxy.connections.all_closed().await;
         };
-        tokio::time::timeout(limit, drained).await.is_ok()
+        // The process exits at the timeout, so no scrape would see a count that is taken then.
+        let report = async {
+            tokio::time::sleep(limit / 3).await;
+            self.proxy.metrics().is_drain_slow.store(true, Ordering::Relaxed);
+            tokio::time::sleep(limit - limit / 3).await;
+        };
+        tokio::select! {
+            biased;
+            () = drained => true,
+            () = report => false,
+        }
     }
 }
 
@@ -162,7 +173,8 @@ fn buffers(common: &Common, telemetry: &Telemetry) -> Arc<Buffers> {
 
 fn open_telemetry(common: &Common, default: Destination) -> anyhow::Result<Telemetry> {
     let destination = common.access_log.clone().unwrap_or(default);
-    Telemetry::with_options(&destination, Fields::named(&common.access_log_fields), common.route_metrics_limit)
+    let fields = Fields::named(&common.access_log_fields, &common.access_log_headers);
+    Telemetry::with_options(&destination, fields, common.route_metrics_limit)
         .map(|telemetry| telemetry.with_tracing(otlp::Settings::from_env("scalws-proxy")))
         .with_context(|| format!("failed to open the access log {destination:?}"))
 }

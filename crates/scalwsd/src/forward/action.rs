@@ -6,7 +6,7 @@ use config::{ForwardAction, ForwardOptions, PathRewrite, Replace, Retry, Templat
 use http::header::HOST;
 use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, Request, StatusCode};
-use router::{OverBudget, RequestInfo};
+use router::{OverBudget, Reason, RequestInfo};
 
 use super::destination::{Balancer, Canary, Destination, Shares};
 use super::error_pages::ErrorPages;
@@ -131,7 +131,8 @@ impl Forward {
         let path = share.and_then(|share| share.path.as_ref()).or(self.path.as_deref());
         let target = router::upstream_target(path, self.options().query.as_ref(), info, covered);
         let target = target.ok().and_then(|changed| changed.map(PathAndQuery::try_from).transpose().ok());
-        target.ok_or_else(|| SendError::new(StatusCode::BAD_REQUEST, "the rewritten path is invalid"))
+        target
+            .ok_or_else(|| SendError::new(Reason::BadRequest, StatusCode::BAD_REQUEST, "the rewritten path is invalid"))
     }
 
     /// Returns the upstream `Host`, or `None` to keep the client's.
@@ -202,7 +203,9 @@ impl Forward {
         if let Some(host) = self.host(changes, info)? {
             request.headers_mut().insert(HOST, host);
         }
-        self.shares.pool(share).map_err(|status| SendError::new(status, "the route to the service has no pool"))
+        self.shares
+            .pool(share)
+            .map_err(|status| SendError::new(Reason::NoBackend, status, "the route to the service has no pool"))
     }
 
     pub(super) async fn destination(&self, info: &RequestInfo<'_>) -> Result<Destination<'_>, OverBudget> {

@@ -99,7 +99,7 @@ impl Shares {
         target.as_ref().map_err(|status| *status)
     }
 
-    pub(super) fn pools(&self) -> impl Iterator<Item = &Pool> {
+    pub(crate) fn pools(&self) -> impl Iterator<Item = &Pool> {
         self.0.iter().filter_map(|(_, target)| target.as_deref().ok())
     }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use http::header::{ACCEPT, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use router::Reason;
 use tokio::time::Instant;
 
 use super::in_flight::{InFlight, is_request_sent};
@@ -116,8 +117,8 @@ impl ErrorPages {
                 .into_body()
                 .discard(self.pool.budget());
         }
-        record.set_reason(format!("upstream status {} was replaced with an error page", status.as_u16()));
-        let mut response = self.page(status, request, record, charge).await;
+        record.explain(format!("upstream status {} was replaced with an error page", status.as_u16()));
+        let mut response = self.page(Reason::ErrorPage, status, request, record, charge).await;
         // Clients need the challenge to authenticate (RFC 9110 section 11.6.1).
         for challenge in challenges {
             response.headers_mut().append(WWW_AUTHENTICATE, challenge);
@@ -128,6 +129,7 @@ impl ErrorPages {
     /// Returns the error page for `status`, or a plain response if the error backend fails.
     pub(super) async fn page(
         &self,
+        reason: Reason,
         status: StatusCode,
         mut request: Request<Bytes>,
         mut record: Box<RequestRecord>,
@@ -138,13 +140,14 @@ impl ErrorPages {
             Ok(mut upstream) if !upstream.response.status().is_informational() => {
                 upstream.charge_to(charge);
                 let UpstreamResponse { response, lease, .. } = upstream;
+                record.reason = Some(reason);
                 record.set_status(response.status());
                 for_client(ResponseBody::upstream(response, TIMEOUT_MS, None, Box::new(InFlight { record, lease })))
             }
-            Ok(_) => local_response(record, status),
+            Ok(_) => local_response(record, reason, status),
             Err(error) => {
                 tracing::warn!(%error, repeats = true, "failed to fetch an error page");
-                local_response(record, status)
+                local_response(record, reason, status)
             }
         }
     }

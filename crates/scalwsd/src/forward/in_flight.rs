@@ -20,7 +20,7 @@ fn record_end(record: &mut RequestRecord, bytes: u64, complete: bool) {
     record.set_sent(bytes, complete);
     if !complete {
         record.telemetry().metrics.responses_aborted.inc();
-        record.set_reason("the response was aborted");
+        record.explain("the response was aborted");
     }
 }
 

@@ -1,13 +1,11 @@
 //! Builds the responses that the proxy generates itself.
 
-use std::borrow::Cow;
-
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
-use router::OverBudget;
+use router::Reason;
 
-use crate::policy::{Denial, Reason};
+use crate::policy::Denial;
 use crate::protocol::body::ResponseBody;
 use crate::telemetry::RequestRecord;
 
@@ -16,48 +14,40 @@ use crate::telemetry::RequestRecord;
 pub(super) struct LocalError;
 
 /// Returns a response whose body is the status code and reason phrase, and finishes `record`.
-pub fn local_response(record: Box<RequestRecord>, status: StatusCode) -> Response<ResponseBody> {
+pub fn local_response(record: Box<RequestRecord>, reason: Reason, status: StatusCode) -> Response<ResponseBody> {
     if status == StatusCode::NO_CONTENT || status == StatusCode::NOT_MODIFIED {
-        return fixed_response(record, status, Bytes::new());
+        return fixed_response(record, reason, status, Bytes::new());
     }
     let text = match status.canonical_reason() {
-        Some(reason) => format!("{} {reason}\n", status.as_u16()),
+        Some(phrase) => format!("{} {phrase}\n", status.as_u16()),
         None => format!("{}\n", status.as_u16()),
     };
-    let mut response = fixed_response(record, status, text.into());
+    let mut response = fixed_response(record, reason, status, text.into());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     response
 }
 
-/// Logs and counts a request whose budget for regexes and variables is spent, and returns its status.
-pub fn over_budget(record: &mut RequestRecord, error: OverBudget) -> StatusCode {
-    let denial = Denial::from(error);
-    record_denial(record, denial.reason, denial.why);
-    denial.status
-}
-
 /// Returns the response of a denial, and finishes `record`.
 pub fn denied(mut record: Box<RequestRecord>, denial: Denial) -> Response<ResponseBody> {
-    record_denial(&mut record, denial.reason, denial.why);
+    if !denial.why.is_empty() {
+        record.explain(denial.why);
+    }
     let mut response = match denial.body {
-        Some(body) => fixed_response(record, denial.status, body),
-        None => local_response(record, denial.status),
+        Some(body) => fixed_response(record, denial.reason, denial.status, body),
+        None => local_response(record, denial.reason, denial.status),
     };
     response.headers_mut().extend(denial.headers);
     response
 }
 
-fn record_denial(record: &mut RequestRecord, reason: Option<Reason>, why: Cow<'static, str>) {
-    if let Some(reason) = reason {
-        record.telemetry().metrics.count_denial(reason);
-    }
-    if !why.is_empty() {
-        record.set_reason(why);
-    }
-}
-
 /// Returns a response with this body and no headers, and finishes `record`.
-pub fn fixed_response(mut record: Box<RequestRecord>, status: StatusCode, body: Bytes) -> Response<ResponseBody> {
+pub fn fixed_response(
+    mut record: Box<RequestRecord>,
+    reason: Reason,
+    status: StatusCode,
+    body: Bytes,
+) -> Response<ResponseBody> {
+    record.reason = Some(reason);
     record.set_status(status);
     record.set_sent(if *record.method() == http::Method::HEAD { 0 } else { body.len() as u64 }, true);
     let mut response = Response::new(ResponseBody::fixed(body));

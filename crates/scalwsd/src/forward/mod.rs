@@ -21,9 +21,10 @@ use http::header::{CONNECTION, CONTENT_LENGTH, HOST, TRAILER};
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
+use router::Reason;
 use tokio::time::Instant;
 
-use crate::budget::{Charge, EVICTED};
+use crate::budget::Charge;
 use crate::policy::{Admission, expand_headers};
 use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::{self, HeaderEdits, Origin};
@@ -34,7 +35,7 @@ pub use action::Forward;
 use action::ShareChanges;
 use destination::Destination;
 pub(crate) use destination::Shares;
-pub use local_response::{denied, fixed_response, local_response, over_budget};
+pub use local_response::{denied, fixed_response, local_response};
 use response_rewrite::Replacements;
 use upgrade::UpgradeRequest;
 
@@ -84,10 +85,7 @@ impl<'a> ForwardContext<'a> {
         record.progress = progress;
         let mut plan = match self.plan(head, origin).await {
             Ok(plan) => plan,
-            Err(error) => {
-                let status = over_budget(&mut record, error);
-                return local_response(record, status);
-            }
+            Err(error) => return denied(record, error.into()),
         };
         if let Some(series) = plan.destination.service.and_then(|service| self.series.of_backend(service)) {
             record.series = Some(series.clone());
@@ -98,7 +96,7 @@ impl<'a> ForwardContext<'a> {
                 Ok(()) => {
                     let sent =
                         self.charge.unless_evicted(pin!(self.send(&mut request, &plan, origin, &mut record))).await;
-                    sent.unwrap_or_else(|| Err(SendError::new(StatusCode::SERVICE_UNAVAILABLE, EVICTED)))
+                    sent.unwrap_or_else(|| Err(SendError::evicted()))
                 }
                 Err(error) => Err(error),
             }
@@ -117,11 +115,11 @@ impl<'a> ForwardContext<'a> {
             }
             Err(error) => error,
         };
-        record.set_reason(error.to_string());
+        record.explain(error.to_string());
         let status = plan.destination.status_of(&error);
         let mut response = match pages.filter(|(pages, _)| pages.has(status)) {
-            Some((pages, request)) => Box::pin(pages.page(status, *request, record, self.charge)).await,
-            None => local_response(record, status),
+            Some((pages, request)) => Box::pin(pages.page(error.reason(), status, *request, record, self.charge)).await,
+            None => local_response(record, error.reason(), status),
         };
         // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14).
         if matches!(status.as_u16(), 408 | 413) && head.version != Version::HTTP_2 {
@@ -161,7 +159,7 @@ impl<'a> ForwardContext<'a> {
         let of_policies = self.admission.request_headers(&info);
         let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info, origin)).collect();
         if let Err(error) = self.budget.check() {
-            return Err(SendError::new(over_budget(record, error), error.to_string()));
+            return Err(SendError::new(Reason::RegexBudget, StatusCode::BAD_REQUEST, error.to_string()));
         }
         *request.method_mut() = head.method.clone();
         *request.uri_mut() = Uri::from(target.ok_or_else(SendError::invalid_request)?);
@@ -190,6 +188,7 @@ impl<'a> ForwardContext<'a> {
         let declined = if http2 { plan.upgrade.take() } else { None };
         if declined.is_some_and(|upgrade| upgrade.is_websocket()) {
             return Err(SendError::new(
+                Reason::NoBackend,
                 StatusCode::NOT_IMPLEMENTED,
                 "WebSocket is not supported with an HTTP/2 upstream",
             ));
@@ -236,10 +235,9 @@ impl<'a> ForwardContext<'a> {
         record: &mut RequestRecord,
     ) -> Result<UpstreamResponse, SendError> {
         let Forward { timeouts, retries, stream_request, .. } = self.forward;
-        let pool = plan
-            .destination
-            .pool
-            .map_err(|status| SendError::new(status, "the selected backend is unavailable or has a fixed status"))?;
+        let pool = plan.destination.pool.map_err(|status| {
+            SendError::new(Reason::NoBackend, status, "the selected backend is unavailable or has a fixed status")
+        })?;
         self.charge.set_backend(pool.id);
         let options = self.forward.options();
         // The route may have enlarged the head, which is also held encoded. A step of the budget is one expanded byte.

@@ -3,6 +3,7 @@
 use http::header::SET_COOKIE;
 use http::{Response, StatusCode};
 use hyper::body::Body;
+use router::Reason;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::{ForwardContext, Plan, local_response};
@@ -35,19 +36,20 @@ impl ForwardContext<'_> {
             response.headers_mut().append(name, value);
         }
         if plan.destination.is_fallback {
-            record.set_reason("the pool has no members; using the error backend");
+            record.reason = Some(Reason::NoEndpoints);
+            record.explain("the pool has no members; using the error backend");
         }
         let idle_ms = self.forward.timeouts.idle_ms;
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             let Some(requested) = plan.upgrade else {
-                record.set_reason("unexpected 101 response from the upstream");
-                return local_response(record, StatusCode::BAD_GATEWAY);
+                record.explain("unexpected 101 response from the upstream");
+                return local_response(record, Reason::UpstreamError, StatusCode::BAD_GATEWAY);
             };
             return requested.open(InFlight { record, lease }, response, idle_ms);
         }
         record.set_status(response.status());
         if response.headers().contains_key("x-accel-redirect") {
-            record.set_reason("X-Accel-Redirect is not supported and was removed");
+            record.explain("X-Accel-Redirect is not supported and was removed");
         }
         let buffered =
             self.forward.options().buffer_response && !response.body().is_end_stream() && is_request_sent(&record);

@@ -6,6 +6,7 @@ use http::header::{CONNECTION, HeaderMap, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC
 use http::request::Parts;
 use http::{Response, StatusCode, Version};
 use prometheus_client::metrics::gauge::Gauge;
+use router::Reason;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::local_response;
@@ -97,8 +98,8 @@ impl UpgradeRequest {
     ) -> Response<ResponseBody> {
         let protocols = if is_request_sent(&in_flight.record) { self.accepted(response.headers()) } else { None };
         let Some((protocols, member)) = protocols.zip(in_flight.lease.http1_connection()) else {
-            in_flight.record.set_reason("the 101 response from the upstream does not match the request");
-            return local_response(in_flight.record, StatusCode::BAD_GATEWAY);
+            in_flight.record.explain("the 101 response from the upstream does not match the request");
+            return local_response(in_flight.record, Reason::UpstreamError, StatusCode::BAD_GATEWAY);
         };
         in_flight.record.set_status(StatusCode::SWITCHING_PROTOCOLS);
         let body = ResponseBody::Upgrade(Box::new(move |client| Box::pin(tunnel(in_flight, client, member, idle_ms))));
@@ -131,7 +132,7 @@ async fn tunnel(mut in_flight: InFlight, client: Connection, member: Connection,
     in_flight.record.set_sent(outcome.sent, true);
     in_flight.record.tunnel_received = outcome.received;
     if let Some(why) = outcome.why {
-        in_flight.record.set_reason(why);
+        in_flight.record.explain(why);
     }
 }
 

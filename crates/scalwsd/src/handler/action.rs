@@ -2,7 +2,7 @@
 
 use http::request::Parts;
 use http::{Response, StatusCode};
-use router::{EarlyResponse, redirect};
+use router::{EarlyResponse, Reason, redirect};
 
 use super::routing::Routed;
 use crate::budget::Charge;
@@ -50,11 +50,14 @@ pub(super) async fn run(
             }
         }
         Action::Respond(status) if status.is_server_error() => {
-            Denial::uncounted(*status, "the rule is invalid or has no usable backend; see the status of its object")
+            let why = "the rule is invalid or has no usable backend; see the status of its object";
+            Denial::new(Reason::NoBackend, *status, why)
         }
-        Action::Respond(status) => Denial::uncounted(*status, ""),
+        Action::Respond(status) => Denial::new(Reason::NoBackend, *status, ""),
         Action::Unavailable => EarlyResponse::PolicyNotLive.into(),
-        Action::Stream(_) => Denial::uncounted(StatusCode::MISDIRECTED_REQUEST, "the route does not serve HTTP"),
+        Action::Stream(_) => {
+            Denial::new(Reason::Misdirected, StatusCode::MISDIRECTED_REQUEST, "the route does not serve HTTP")
+        }
     };
     denied(record, own)
 }

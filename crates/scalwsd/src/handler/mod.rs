@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use config::HostOptions;
 use http::request::Parts;
 use http::{Response, StatusCode};
-use router::{Hop, MatchBudget};
+use router::{Hop, MatchBudget, Reason};
 use tokio::sync::watch;
 
 use self::action::Exchange;
@@ -207,5 +207,5 @@ async fn admit(
     record.id = admission.request_id();
     // No result is reliable once the budget is spent.
     routed.budget.check()?;
-    decided.unwrap_or_else(|| Err(Denial::uncounted(StatusCode::SERVICE_UNAVAILABLE, EVICTED)))
+    decided.unwrap_or_else(|| Err(Denial::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, EVICTED)))
 }

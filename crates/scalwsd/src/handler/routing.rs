@@ -7,7 +7,7 @@ use config::HostOptions;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{Method, Response, StatusCode, Version};
-use router::{Access, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute};
+use router::{Access, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Reason};
 
 use crate::forward::{denied, fixed_response, local_response};
 use crate::peer::Peer;
@@ -155,21 +155,22 @@ impl Unrouted {
     ) -> Response<ResponseBody> {
         match self {
             Unrouted::Challenge(body) => {
-                record.set_reason("an ACME challenge");
-                let mut response = fixed_response(record, StatusCode::OK, body);
+                record.explain("an ACME challenge");
+                let mut response = fixed_response(record, Reason::AcmeChallenge, StatusCode::OK, body);
                 response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
                 response
             }
             Unrouted::Early(EarlyResponse::HealthCheck) => {
                 record.skip_access_log();
-                local_response(record, if is_draining { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK })
+                let status = if is_draining { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+                local_response(record, Reason::HealthCheck, status)
             }
             // No GOAWAY: the connection still serves its own SNI, and some clients discard a response that follows one.
             Unrouted::Early(early @ EarlyResponse::OtherListener) => {
                 with_connection_close(denied(record, early.into()), version)
             }
             Unrouted::Early(early @ EarlyResponse::NoHttps) => {
-                record.set_reason(early.to_string());
+                record.explain(early.to_string());
                 misdirected(record, version)
             }
             Unrouted::Early(early) => {
@@ -179,11 +180,11 @@ impl Unrouted {
                 denied(record, early.into())
             }
             Unrouted::Connection(Rejection { status, why }) => {
-                record.set_reason(why);
+                record.explain(why);
                 if status == StatusCode::MISDIRECTED_REQUEST {
                     return misdirected(record, version);
                 }
-                local_response(record, status)
+                local_response(record, Reason::ClientCertificate, status)
             }
         }
     }
@@ -196,14 +197,14 @@ pub(super) fn malformed(
     version: Version,
 ) -> Response<ResponseBody> {
     record.telemetry().metrics.rejected.inc();
-    record.set_reason(rejection.why);
-    with_connection_close(local_response(record, rejection.status), version)
+    record.explain(rejection.why);
+    with_connection_close(local_response(record, Reason::BadRequest, rejection.status), version)
 }
 
 /// Returns 421 and ends the connection. The client needs a new handshake, and many do not reconnect while one is open.
 fn misdirected(record: Box<RequestRecord>, version: Version) -> Response<ResponseBody> {
     record.peer.request_shutdown();
-    with_connection_close(local_response(record, StatusCode::MISDIRECTED_REQUEST), version)
+    with_connection_close(local_response(record, Reason::Misdirected, StatusCode::MISDIRECTED_REQUEST), version)
 }
 
 /// Adds `Connection: close`, except on HTTP/2, which forbids it.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use proxy_api::traffic::TrafficSample;
+use router::Reason;
 use rustls::ServerConfig;
 use rustls::server::ClientHello;
 use tokio::io::AsyncWriteExt;
@@ -157,7 +158,11 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
             match StartHandshake::from_parts(hello, socket).into_stream(server).await {
                 Ok(socket) => Ok(Established::Terminated(stream, Box::new(socket))),
                 Err(error) => {
-                    stream.fail(&SendError::new(StatusCode::BAD_REQUEST, format!("TLS handshake failed: {error}")));
+                    stream.fail(&SendError::new(
+                        Reason::BadRequest,
+                        StatusCode::BAD_REQUEST,
+                        format!("TLS handshake failed: {error}"),
+                    ));
                     Err(error)
                 }
             }

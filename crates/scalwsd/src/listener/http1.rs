@@ -11,6 +11,7 @@ use config::ClientLimits;
 use http::header::{CONNECTION, CONTENT_LENGTH, TE};
 use http::{HeaderValue, Method, Response, StatusCode, Version};
 use hyper::body::Body;
+use router::Reason;
 use tokio::io::AsyncWriteExt;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, timeout};
@@ -101,7 +102,10 @@ async fn serve_requests(
         let next = match next_head.await {
             // Boxed, so that an idle connection does not hold the state of a request.
             Some(Ok(head)) => Box::pin(exchange(connection, head, handler, peer, charge)).await?,
-            Some(Err(status)) => Box::pin(reject(connection, status)).await?,
+            Some(Err(status)) => {
+                handler.proxy.metrics().count_local_response(Reason::BadRequest);
+                Box::pin(reject(connection, status)).await?
+            }
             None => Next::Close,
         };
         charge.set_idle();

@@ -66,11 +66,13 @@ impl Stream {
         let mut record = StreamRecord::new(proxy.telemetry.clone(), protocol, *client, listener.port, format);
         record.host = server_name.unwrap_or("").into();
         let backend = snapshot.stream_route(*listener, server_name).and_then(|route| {
-            record.fragment = route.fragment.cloned();
+            record.fragment = route.fragment.map(|fragment| fragment.name().clone());
             if !route.is_logged() {
                 record.format = AccessLogFormat::Off;
             }
-            admit(route, accepted, is_subrequest)?.pick()
+            let backend = admit(route, accepted, is_subrequest).and_then(StreamRoute::pick);
+            record.series = route.series(backend.as_ref().ok());
+            backend
         });
         let backend = backend.inspect_err(|refusal| record.set_refused(&(*refusal).into())).ok()?;
         Some(Stream { record, backend, server_name: server_name.map(Box::from), is_subrequest })
@@ -110,7 +112,7 @@ impl Stream {
         let (member, _load) = match connected {
             Some(Ok(connected)) => connected,
             Some(Err(error)) => return self.fail(&error),
-            None => return self.fail(&Refusal::unavailable(EVICTED).into()),
+            None => return self.fail(&SendError::evicted()),
         };
         self.record.set_forwarded();
         charge.set_responding();

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use config::PolicyName;
 use http::StatusCode;
 use parking_lot::{Mutex, MutexGuard};
-use router::Networks;
+use router::{Networks, Reason};
 
-use super::{Denial, Reason};
+use super::Denial;
 use crate::budget::client_key;
 use crate::resource::Fault;
 

@@ -22,7 +22,7 @@ use router::RequestInfo;
 pub use self::admission::Admission;
 use self::basic::{Basic, Verifiers};
 use self::cors::Cors;
-pub use self::denial::{Denial, Reason};
+pub use self::denial::Denial;
 use self::external::External;
 use self::header_changes::HeaderChanges;
 pub(crate) use self::header_changes::expand_headers;

@@ -40,7 +40,8 @@ pub struct Route {
 impl Route {
     /// Returns the Services that the route can forward HTTP requests to.
     pub(crate) fn services(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.pools().map(|pool| &pool.service)
+        let stream = if let Action::Stream(stream) = &self.action { Some(stream) } else { None };
+        self.pools().chain(stream.into_iter().flat_map(|stream| stream.shares.pools())).map(|pool| &pool.service)
     }
 
     /// Returns the pools that the route can forward HTTP requests to.

@@ -3,39 +3,43 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
-use config::{ListenerName, Name, PoolName, Transport};
+use config::{ListenerName, PoolName, Transport};
 use http::StatusCode;
+use router::{Fragment, Reason};
 
-use super::route::{Action, Route, StreamAction};
+use super::route::{Action, Route, Routes, StreamAction};
 use super::{Handshake, Host, Protocol, Snapshot};
+use crate::telemetry::route_metrics::Series;
 use crate::upstream::{Pool, SendError};
 
 /// The reason a stream is not forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
+    pub(crate) reason: Reason,
     /// The equivalent HTTP status, for the access log.
     pub(crate) status: StatusCode,
     pub(crate) why: &'static str,
 }
 
 impl Refusal {
-    pub(crate) const DENIED: Refusal = Refusal::new(StatusCode::FORBIDDEN, "the client address is not allowed");
-    pub(crate) const NO_MEMBER: Refusal = Refusal::unavailable("the pool has no members");
-    const NO_ROUTE: Refusal = Refusal::new(StatusCode::NOT_FOUND, "no such route");
-    const NOT_LIVE: Refusal = Refusal::unavailable("the route or one of its policies is not live");
+    pub(crate) const DENIED: Refusal =
+        Refusal::new(Reason::Address, StatusCode::FORBIDDEN, "the client address is not allowed");
+    pub(crate) const NO_MEMBER: Refusal = Refusal::unavailable(Reason::NoEndpoints, "the pool has no members");
+    const NO_ROUTE: Refusal = Refusal::new(Reason::NoRoute, StatusCode::NOT_FOUND, "no such route");
+    const NOT_LIVE: Refusal = Refusal::unavailable(Reason::NotLive, "the route or one of its policies is not live");
 
-    const fn new(status: StatusCode, why: &'static str) -> Refusal {
-        Refusal { status, why }
+    pub(crate) const fn new(reason: Reason, status: StatusCode, why: &'static str) -> Refusal {
+        Refusal { reason, status, why }
     }
 
-    pub(crate) const fn unavailable(why: &'static str) -> Refusal {
-        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)
+    pub(crate) const fn unavailable(reason: Reason, why: &'static str) -> Refusal {
+        Refusal::new(reason, StatusCode::SERVICE_UNAVAILABLE, why)
     }
 }
 
 impl From<Refusal> for SendError {
     fn from(refusal: Refusal) -> SendError {
-        SendError::new(refusal.status, refusal.why)
+        SendError::new(refusal.reason, refusal.status, refusal.why)
     }
 }
 
@@ -45,7 +49,7 @@ pub(crate) struct StreamRoute<'a> {
     pub(crate) route: &'a Arc<Route>,
     action: &'a StreamAction,
     /// `None` for a host that has a single pool instead of routes.
-    pub(crate) fragment: Option<&'a Name>,
+    pub(crate) fragment: Option<&'a Fragment<Routes>>,
 }
 
 /// The share that was selected for a stream.
@@ -87,12 +91,12 @@ impl Snapshot {
         }
         let found = host.stream().ok_or(Refusal::NO_ROUTE)?;
         let route = super::route::of(&found).ok_or(Refusal::NOT_LIVE)?;
-        StreamRoute::new(route, Some(found.fragment.name()))
+        StreamRoute::new(route, Some(found.fragment))
     }
 }
 
 impl<'a> StreamRoute<'a> {
-    fn new(route: &'a Arc<Route>, fragment: Option<&'a Name>) -> Result<StreamRoute<'a>, Refusal> {
+    fn new(route: &'a Arc<Route>, fragment: Option<&'a Fragment<Routes>>) -> Result<StreamRoute<'a>, Refusal> {
         match &route.action {
             Action::Stream(action) => Ok(StreamRoute { route, action, fragment }),
             Action::Unavailable => Err(Refusal::NOT_LIVE),
@@ -105,6 +109,13 @@ impl<'a> StreamRoute<'a> {
         if self.route.checks.admits_stream(client) { Ok(self) } else { Err(Refusal::DENIED) }
     }
 
+    /// Returns the series of the route's object, and of `backend` once that is selected.
+    pub(crate) fn series(self, backend: Option<&Backend>) -> Option<Arc<Series>> {
+        let all = &self.fragment?.payload().series;
+        let of_backend = backend.and_then(|backend| all.of_backend(&backend.pool.service));
+        Some(Arc::clone(of_backend.unwrap_or(all.local())))
+    }
+
     pub(crate) fn is_logged(self) -> bool {
         self.route.recording.as_ref().is_none_or(|recording| !recording.unlogged)
     }
@@ -112,7 +123,7 @@ impl<'a> StreamRoute<'a> {
     /// Selects a share at random, by weight.
     pub(crate) fn pick(self) -> Result<Backend, Refusal> {
         let share = self.action.shares.pick();
-        let invalid = |status| Refusal::new(status, "the backend is invalid or not live");
+        let invalid = |status| Refusal::new(Reason::NoBackend, status, "the backend is invalid or not live");
         let pool = self.action.shares.shared_pool(share).map_err(invalid)?;
         let name = share.and_then(|share| self.action.pools.get(share)?.clone()).ok_or(Refusal::NOT_LIVE)?;
         Ok(Backend { name, pool: Arc::clone(pool) })
@@ -126,6 +137,6 @@ impl<'a> StreamRoute<'a> {
         let mut shares = self.action.pools.iter().enumerate().filter(|(_, other)| other.as_ref().is_some_and(is_same));
         shares
             .find_map(|(share, _)| self.action.shares.pool(Some(share)).ok())
-            .ok_or(Refusal::unavailable("the route no longer has the backend"))
+            .ok_or(Refusal::unavailable(Reason::NoBackend, "the route no longer has the backend"))
     }
 }

@@ -1,9 +1,9 @@
 //! Defines the proxy's metrics. Only those in `route_metrics` have labels that name objects.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use process::usage;
+use process::{identity, usage};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::Counter;
@@ -11,11 +11,11 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
+use router::Reason;
 
 use super::route_metrics::RouteMetrics;
 use super::stream_metrics::StreamMetrics;
 use crate::budget::BudgetMetrics;
-use crate::policy::Reason;
 use crate::upstream::OutlierMetrics;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -29,7 +29,7 @@ struct Result {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Denied {
+struct Local {
     reason: &'static str,
 }
 
@@ -38,7 +38,7 @@ struct Denied {
 pub struct Metrics {
     registry: Registry,
     by_class: [Counter; 5],
-    by_reason: [Counter; Reason::LABELS.len()],
+    by_reason: [Counter; Reason::CODES.len()],
     /// Seconds from the request head to the end of the response.
     pub duration: Histogram,
     /// Requests in flight.
@@ -47,6 +47,9 @@ pub struct Metrics {
     pub connections: Counter,
     /// Open client connections.
     pub connections_active: Gauge,
+    /// Whether a third of the drain timeout has passed.
+    pub is_drain_slow: AtomicBool,
+    undrained: Gauge,
     /// Failed TLS handshakes.
     pub handshakes_failed: Counter,
     /// Times that accepting had to pause, because descriptors or memory ran out.
@@ -116,13 +119,11 @@ impl Metrics {
         let requests = Family::<Class, Counter>::default();
         registry.register("requests", "Completed requests, by status class: `1xx` to `5xx`", requests.clone());
         let by_class = CLASSES.map(|code| requests.get_or_create_owned(&Class { code }));
-        let denials = Family::<Denied, Counter>::default();
-        let help = format!(
-            "Requests denied by a policy or for the cost of their regexes, by reason: `{}`",
-            Reason::LABELS.join("`, `")
-        );
-        registry.register("requests_denied", help, denials.clone());
-        let by_reason = Reason::LABELS.map(|reason| denials.get_or_create_owned(&Denied { reason }));
+        identity::register(&mut registry);
+        let local = Family::<Local, Counter>::default();
+        let help = format!("Responses that the proxy generated, by reason code: `{}`", Reason::CODES.join("`, `"));
+        registry.register("local_responses", help, local.clone());
+        let by_reason = Reason::CODES.map(|reason| local.get_or_create_owned(&Local { reason }));
         let reload_results = Family::<Result, Counter>::default();
         registry.register("reloads", "Configuration reloads, by result: `done` or `refused`", reload_results.clone());
         let histogram = |registry: &mut Registry, name, help, first| {
@@ -167,6 +168,12 @@ impl Metrics {
             requests_active: gauge(r, "requests_active", "Requests in flight"),
             connections: counter(r, "connections", "Accepted client connections"),
             connections_active: gauge(r, "connections_active", "Open client connections"),
+            is_drain_slow: AtomicBool::new(false),
+            undrained: gauge(
+                r,
+                "connections_undrained",
+                "Connections of a terminating proxy that are still open after a third of the drain timeout. They are closed when it expires",
+            ),
             handshakes_failed: counter(r, "handshakes_failed", "Failed TLS handshakes with clients"),
             accept_pauses: counter(
                 r,
@@ -220,8 +227,8 @@ impl Metrics {
         }
     }
 
-    /// Counts a denied request.
-    pub fn count_denial(&self, reason: Reason) {
+    /// Counts a response that the proxy generated.
+    pub fn count_local_response(&self, reason: Reason) {
         if let Some(counter) = self.by_reason.get(reason as usize) {
             counter.inc();
         }
@@ -237,6 +244,9 @@ impl Metrics {
         // Non-negative floats are ordered like their bits, so concurrent scrapes cannot lower the counter.
         self.cpu_seconds.inner().fetch_max(usage::cpu_time().as_secs_f64().to_bits(), Ordering::Relaxed);
         self.resident_bytes.set(usage::resident_bytes().unwrap_or(0));
+        if self.is_drain_slow.load(Ordering::Relaxed) {
+            self.undrained.set(self.connections_active.get());
+        }
         let mut first = String::new();
         let _infallible = encode_registry(&mut first, &self.registry);
         std::iter::once(first).chain(self.routes.chunks()).chain(["# EOF\n".to_owned()])

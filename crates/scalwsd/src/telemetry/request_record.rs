@@ -9,6 +9,7 @@ use config::{AccessLogFormat, Name, Recording};
 use http::header::{HeaderMap, REFERER, USER_AGENT};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri, Version};
+use router::Reason;
 
 use super::Telemetry;
 use super::access_log::{Client, Line, Time, milliseconds, truncate};
@@ -39,6 +40,8 @@ pub struct RequestRecord {
     method: Method,
     target: Uri,
     agent: Option<HeaderValue>,
+    /// The values of the headers that the access log is extended with.
+    headers: Vec<Option<HeaderValue>>,
     client: IpAddr,
     format: AccessLogFormat,
     nginx_fields: Option<Box<NginxFields>>,
@@ -63,6 +66,8 @@ pub struct RequestRecord {
     pub progress: Option<Arc<Progress>>,
     /// The bytes that the client sent after an upgrade.
     pub tunnel_received: u64,
+    /// Set if the proxy responds in place of the backend.
+    pub reason: Option<Reason>,
     why: Option<String>,
     status: Option<StatusCode>,
     bytes: u64,
@@ -97,6 +102,8 @@ impl RequestRecord {
         telemetry.metrics.requests_active.inc();
         let format = if telemetry.access_log.is_on() { format } else { AccessLogFormat::Off };
         let agent = if format == AccessLogFormat::Off { None } else { head.headers.get(USER_AGENT).cloned() };
+        let logged = if format == AccessLogFormat::Json { telemetry.access_log.headers() } else { &[] };
+        let headers = logged.iter().map(|name| head.headers.get(name).cloned()).collect();
         Box::new(RequestRecord {
             peer,
             started: Instant::now(),
@@ -104,6 +111,7 @@ impl RequestRecord {
             method: head.method.clone(),
             target: head.uri.clone(),
             agent,
+            headers,
             client,
             format,
             nginx_fields: (format == AccessLogFormat::IngressNginx).then(|| NginxFields::of(head)),
@@ -121,6 +129,7 @@ impl RequestRecord {
             slots: Vec::new(),
             progress: None,
             tunnel_received: 0,
+            reason: None,
             why: None,
             status: None,
             bytes: 0,
@@ -181,8 +190,8 @@ impl RequestRecord {
         self.status = Some(status);
     }
 
-    /// Records the reason for a local response or an error, replacing any earlier one.
-    pub fn set_reason(&mut self, why: impl Into<String>) {
+    /// Explains a local response or an error, replacing any earlier one.
+    pub fn explain(&mut self, why: impl Into<String>) {
         self.why = Some(why.into());
     }
 
@@ -227,9 +236,11 @@ impl RequestRecord {
             service: self.series.as_deref().and_then(Series::backend),
             member: self.member.map(|m| m.to_string()),
             tries: self.tries,
+            reason: self.reason.map(Reason::code),
             why: self.why.as_deref(),
             complete: self.complete,
             agent: truncate(&agent),
+            headers: &self.headers,
             referer: truncate(&referer),
             head_bytes: self.nginx_fields.as_ref().map_or(0, |more| more.head_bytes),
         };
@@ -251,6 +262,9 @@ impl Drop for RequestRecord {
         metrics.bytes_received.inc_by(received);
         if let Some(status) = self.status {
             metrics.count_response(status);
+        }
+        if let Some(reason) = self.reason {
+            metrics.count_local_response(reason);
         }
         let sample = Sample {
             status: self.status.map_or(CLIENT_CLOSED_REQUEST, |status| status.as_u16()),

@@ -8,9 +8,11 @@ use std::time::{Instant, SystemTime};
 
 use config::{AccessLogFormat, Name};
 use http::StatusCode;
+use router::Reason;
 
 use super::Telemetry;
 use super::access_log::{Line, Time, milliseconds};
+use super::route_metrics::Series;
 use super::stream_metrics::{ProtocolMetrics, StreamProtocol};
 use crate::upstream::{AttemptObserver, SendError};
 
@@ -26,6 +28,8 @@ pub(crate) struct StreamRecord {
     /// The SNI.
     pub(crate) host: Box<str>,
     pub(crate) fragment: Option<Name>,
+    pub(crate) series: Option<Arc<Series>>,
+    reason: Option<Reason>,
     /// The reason for a refusal, or for an end that neither side asked for.
     pub(crate) why: Option<Cow<'static, str>>,
     /// 200 once the stream is forwarded.
@@ -53,6 +57,8 @@ impl StreamRecord {
             format,
             host: Box::default(),
             fragment: None,
+            series: None,
+            reason: None,
             why: None,
             status: StatusCode::SERVICE_UNAVAILABLE,
             member: None,
@@ -66,34 +72,50 @@ impl StreamRecord {
         self.telemetry.metrics.streams.of(self.protocol)
     }
 
+    fn count(&self) {
+        self.metrics().count(self.status);
+        if let Some(series) = &self.series {
+            self.telemetry.metrics.routes.count_stream(series, self.status.as_u16());
+        }
+    }
+
+    fn count_route_bytes(&self, received: usize, sent: usize) {
+        if let Some(series) = &self.series {
+            self.telemetry.metrics.routes.count_bytes(series, received as u64, sent as u64);
+        }
+    }
+
     /// Records that the stream has reached a member.
     pub(crate) fn set_forwarded(&mut self) {
         self.status = StatusCode::OK;
-        self.metrics().count(self.status);
+        self.count();
         self.metrics().active.inc();
     }
 
     /// Records that the stream will not be forwarded.
     pub(crate) fn set_refused(&mut self, error: &SendError) {
         self.status = error.status();
+        self.reason = Some(error.reason());
         self.why = Some(error.to_string().into());
         // A share may name any status, but 200 stands for a forwarded stream.
         if self.status.is_success() {
             self.status = StatusCode::INTERNAL_SERVER_ERROR;
         }
-        self.metrics().count(self.status);
+        self.count();
     }
 
     /// Counts bytes from the member to the client.
     pub(crate) fn count_sent(&self, bytes: usize) {
         self.sent.fetch_add(bytes as u64, Ordering::Relaxed);
         self.metrics().sent.inc_by(bytes as u64);
+        self.count_route_bytes(0, bytes);
     }
 
     /// Counts bytes from the client to the member.
     pub(crate) fn count_received(&self, bytes: usize) {
         self.received.fetch_add(bytes as u64, Ordering::Relaxed);
         self.metrics().received.inc_by(bytes as u64);
+        self.count_route_bytes(bytes, 0);
     }
 }
 
@@ -135,6 +157,8 @@ impl Drop for StreamRecord {
             fragment: self.fragment.as_ref().map(Name::to_string),
             member: self.member.map(|member| member.to_string()),
             tries: self.tries,
+            service: self.series.as_deref().and_then(Series::backend),
+            reason: self.reason.map(Reason::code),
             why: self.why.as_deref(),
             complete: true,
             ..Line::default()

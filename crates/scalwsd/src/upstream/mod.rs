@@ -33,6 +33,7 @@ use http::header::{CONTENT_LENGTH, HOST, TE};
 use http::uri::Scheme;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
 use hyper::body::Body;
+use router::Reason;
 use tokio::time::Instant;
 
 use crate::budget::{BackendId, Budget, Cost, EVICTED};
@@ -84,14 +85,28 @@ pub struct Pool {
 #[derive(Debug, thiserror::Error)]
 #[error("{why}")]
 pub struct SendError {
+    reason: Reason,
     status: StatusCode,
     why: String,
 }
 
 impl SendError {
-    /// Creates an error with a status for the client and a reason for the access log.
-    pub fn new(status: StatusCode, why: impl Into<String>) -> SendError {
-        SendError { status, why: why.into() }
+    /// Creates an error with a status for the client and an explanation for the access log.
+    pub fn new(reason: Reason, status: StatusCode, why: impl Into<String>) -> SendError {
+        SendError { reason, status, why: why.into() }
+    }
+
+    /// Returns the reason code.
+    pub fn reason(&self) -> Reason {
+        self.reason
+    }
+
+    pub(crate) fn evicted() -> SendError {
+        SendError::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, EVICTED)
+    }
+
+    fn timed_out(why: impl Into<String>) -> SendError {
+        SendError::new(Reason::UpstreamTimeout, StatusCode::GATEWAY_TIMEOUT, why)
     }
 
     /// Returns the status for the client.
@@ -100,11 +115,11 @@ impl SendError {
     }
 
     fn no_member() -> SendError {
-        SendError::new(StatusCode::SERVICE_UNAVAILABLE, "the pool has no members")
+        SendError::new(Reason::NoEndpoints, StatusCode::SERVICE_UNAVAILABLE, "the pool has no members")
     }
 
     pub(crate) fn invalid_request() -> SendError {
-        SendError::new(StatusCode::BAD_REQUEST, "failed to build a valid upstream request")
+        SendError::new(Reason::BadRequest, StatusCode::BAD_REQUEST, "failed to build a valid upstream request")
     }
 }
 
@@ -145,7 +160,7 @@ impl Pool {
         if tokio::time::timeout_at(deadline, self.has_destination()).await != Ok(true) {
             let mut error = SendError::no_member();
             if let Some(name) = self.targets.authority() {
-                error = SendError::new(error.status, format!("{name} does not resolve to an allowed address"));
+                error.why = format!("{name} does not resolve to an allowed address");
             }
             return Err(error);
         }
@@ -177,7 +192,7 @@ impl Pool {
         };
         let mut request = request.map(RequestBody::from);
         let sent = charge.unless_evicted(pin!(attempts.run(&mut request, &mut ()))).await;
-        let mut upstream = sent.ok_or_else(|| SendError::new(StatusCode::SERVICE_UNAVAILABLE, EVICTED))??;
+        let mut upstream = sent.ok_or_else(SendError::evicted)??;
         if excess_memory(upstream.response.headers()) > 0 {
             // The values share one buffer, and the caller is charged only for those that it keeps.
             for value in upstream.response.headers_mut().values_mut() {
@@ -209,7 +224,11 @@ impl Pool {
                 *request.version_mut() = Version::HTTP_2;
             }
             UpstreamProtocol::Raw => {
-                return Err(SendError::new(StatusCode::SERVICE_UNAVAILABLE, "the pool's protocol is not HTTP"));
+                return Err(SendError::new(
+                    Reason::NoBackend,
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "the pool's protocol is not HTTP",
+                ));
             }
         }
         Ok(())

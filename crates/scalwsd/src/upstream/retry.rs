@@ -14,6 +14,7 @@ use config::Retry;
 use http::header::UPGRADE;
 use http::{Request, Response, StatusCode};
 use hyper::body::Body;
+use router::Reason;
 use tokio::time::Instant;
 
 use super::connections::ReuseLimits;
@@ -128,7 +129,8 @@ impl Decision {
 impl From<ConnectError> for SendError {
     fn from(error: ConnectError) -> SendError {
         let timed_out = matches!(error, ConnectError::TimedOut { .. });
-        SendError::new(if timed_out { StatusCode::GATEWAY_TIMEOUT } else { StatusCode::BAD_GATEWAY }, error.to_string())
+        let status = if timed_out { StatusCode::GATEWAY_TIMEOUT } else { StatusCode::BAD_GATEWAY };
+        SendError::new(Reason::UpstreamConnect, status, error.to_string())
     }
 }
 
@@ -136,14 +138,20 @@ impl From<BodyError> for SendError {
     /// Converts an error in the request body.
     fn from(error: BodyError) -> SendError {
         match error {
-            BodyError::TooLarge => SendError::new(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+            BodyError::TooLarge => {
+                SendError::new(Reason::BodyTooLarge, StatusCode::PAYLOAD_TOO_LARGE, error.to_string())
+            }
             BodyError::NoBufferSpace | BodyError::Buffer(_) => {
-                SendError::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+                SendError::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, error.to_string())
             }
-            BodyError::TimedOut => SendError::new(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
-            BodyError::Http(error) => {
-                SendError::new(StatusCode::BAD_REQUEST, format!("failed to read the request body: {error}"))
+            BodyError::TimedOut => {
+                SendError::new(Reason::ClientTimeout, StatusCode::REQUEST_TIMEOUT, "timed out reading the request body")
             }
+            BodyError::Http(error) => SendError::new(
+                Reason::BadRequest,
+                StatusCode::BAD_REQUEST,
+                format!("failed to read the request body: {error}"),
+            ),
         }
     }
 }
@@ -173,7 +181,9 @@ impl Attempts<'_> {
             let (load, connection) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             if let Some(restriction) = &self.pool.restriction {
-                restriction.check(address).map_err(|why| SendError::new(StatusCode::BAD_GATEWAY, why))?;
+                restriction
+                    .check(address)
+                    .map_err(|why| SendError::new(Reason::UpstreamConnect, StatusCode::BAD_GATEWAY, why))?;
             }
             observer.on_attempt(address);
             let (result, decision) = self.attempt(request, load, connection, observer).await;
@@ -236,7 +246,7 @@ impl Attempts<'_> {
         let end = Instant::now() + Duration::from_millis(rand::random_range(base..=base.saturating_mul(factor)));
         let deadline = self.deadline.filter(|deadline| *deadline <= end);
         tokio::time::sleep_until(deadline.unwrap_or(end)).await;
-        deadline.map_or(Ok(()), |_| Err(SendError::new(StatusCode::GATEWAY_TIMEOUT, "timed out before the next retry")))
+        deadline.map_or(Ok(()), |_| Err(SendError::timed_out("timed out before the next retry")))
     }
 
     fn is_timed_out(&self, until_ms: Option<u64>) -> bool {
@@ -313,7 +323,11 @@ impl Attempts<'_> {
             Ok(Ok(mut response)) => {
                 member.record_success();
                 if let Err(why) = normalize_framing(&mut response) {
-                    let error = SendError::new(StatusCode::BAD_GATEWAY, format!("{}: {why}", member.address));
+                    let error = SendError::new(
+                        Reason::UpstreamError,
+                        StatusCode::BAD_GATEWAY,
+                        format!("{}: {why}", member.address),
+                    );
                     return (Err(error), Decision::Stop);
                 }
                 let decision = Decision::RetryOtherMember
@@ -324,7 +338,7 @@ impl Attempts<'_> {
             Ok(Err(SendFailure { error, is_unsent: false, is_unreachable: true, .. })) => {
                 // A firewall may have forgotten a reused connection, in which case the member is healthy.
                 let decision = if reused && idempotent { Decision::RetryAnyMember } else { Decision::RetryOtherMember };
-                let error = SendError::new(StatusCode::GATEWAY_TIMEOUT, format!("{}: {error}", member.address));
+                let error = SendError::timed_out(format!("{}: {error}", member.address));
                 (error, decision.only_if(replayable && (self.retry.on_error || self.retry.on_timeout)))
             }
             Ok(Err(SendFailure { error, is_unsent, is_malformed, .. })) => {
@@ -372,7 +386,7 @@ impl Attempts<'_> {
             _ => {
                 // The cause may be a TLS 1.3 alert that rejects the client certificate after the handshake.
                 let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}")).unwrap_or_default();
-                SendError::new(StatusCode::BAD_GATEWAY, format!("{address}: {error}{cause}"))
+                SendError::new(Reason::UpstreamError, StatusCode::BAD_GATEWAY, format!("{address}: {error}{cause}"))
             }
         }
     }
@@ -382,11 +396,7 @@ fn timed_out(stage: Stage, address: SocketAddr) -> SendError {
     match stage {
         Stage::Receiving | Stage::Broken => BodyError::TimedOut.into(),
         Stage::TooLarge => BodyError::TooLarge.into(),
-        Stage::Sending => {
-            SendError::new(StatusCode::GATEWAY_TIMEOUT, format!("timed out sending the request body to {address}"))
-        }
-        Stage::Done => {
-            SendError::new(StatusCode::GATEWAY_TIMEOUT, format!("timed out waiting for a response from {address}"))
-        }
+        Stage::Sending => SendError::timed_out(format!("timed out sending the request body to {address}")),
+        Stage::Done => SendError::timed_out(format!("timed out waiting for a response from {address}")),
     }
 }

@@ -6,12 +6,14 @@ use std::sync::{Arc, Weak};
 
 use config::{PoolName, Transport};
 use http::StatusCode;
+use router::Reason;
 
 use crate::budget::{Charge, Cost};
 use crate::snapshot::Snapshot;
 use crate::snapshot::route::Route;
 use crate::snapshot::stream::{Backend, Refusal, StreamRoute};
 use crate::telemetry::StreamRecord;
+use crate::telemetry::route_metrics::RouteMetrics;
 use crate::upstream::AttemptObserver;
 use crate::upstream::member::Load;
 
@@ -42,21 +44,32 @@ pub(super) struct Upstream {
 }
 
 /// A failed socket operation.
-pub(super) const SOCKET_ERROR: Refusal = Refusal { status: StatusCode::BAD_GATEWAY, why: "failed to reach the member" };
+pub(super) const SOCKET_ERROR: Refusal =
+    Refusal::new(Reason::UpstreamConnect, StatusCode::BAD_GATEWAY, "failed to reach the member");
 
 impl Flow {
     /// Selects a backend and a member. `record` is called only if a flow results.
     pub(super) fn open(
         snapshot: &Snapshot,
         route: StreamRoute<'_>,
+        metrics: &RouteMetrics,
         record: impl FnOnce() -> StreamRecord,
     ) -> Result<Flow, Refusal> {
-        // A pool gains members without a reload, so a failure to connect is not remembered.
-        let connected = match route.pick() {
-            Ok(backend) => Ok(Upstream::connect(snapshot, backend)?),
+        let backend = route.pick();
+        let series = route.series(backend.as_ref().ok());
+        let connected = match backend.map(|backend| Upstream::connect(snapshot, backend)) {
+            Ok(Ok(upstream)) => Ok(upstream),
+            // A pool gains members without a reload, so a failure to connect is not remembered.
+            Ok(Err(refusal)) => {
+                if let Some(series) = &series {
+                    metrics.count_stream(series, refusal.status.as_u16());
+                }
+                return Err(refusal);
+            }
             Err(refusal) => Err(refusal),
         };
         let mut record = record();
+        record.series = series;
         let state = match connected {
             Ok(upstream) => {
                 record.on_attempt(upstream.load.member().address);
@@ -91,11 +104,11 @@ impl Flow {
 impl Upstream {
     fn connect(snapshot: &Snapshot, Backend { name, pool }: Backend) -> Result<Upstream, Refusal> {
         if pool.tls.is_some() {
-            return Err(Refusal::unavailable("the pool requires TLS, which UDP cannot carry"));
+            return Err(Refusal::unavailable(Reason::NoBackend, "the pool requires TLS, which UDP cannot carry"));
         }
         let load = pool.datagram_member().ok_or(Refusal::NO_MEMBER)?;
         if snapshot.is_own_listener(Transport::Udp, load.member().address) {
-            return Err(Refusal::unavailable("the member is a listener of this proxy"));
+            return Err(Refusal::unavailable(Reason::Loop, "the member is a listener of this proxy"));
         }
         let socket = load.member().connect_udp().map_err(|_| SOCKET_ERROR)?;
         let _charge = pool.account.buffers.budget.pin(Cost::DESCRIPTOR);

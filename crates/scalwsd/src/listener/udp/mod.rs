@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use config::{AccessLogFormat, ListenerName};
 use http::StatusCode;
+use router::Reason;
 use rustix::event::{Timespec, epoll};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
@@ -188,16 +189,16 @@ impl Flows {
         if let Some(id) = self.table.find(key) {
             match self.table.touch(id, now_ms).map_or(Ok(false), |(_, flow)| flow.check(route)) {
                 Ok(true) => return Ok(id),
-                Ok(false) => self.end(id, Refusal::unavailable("the member has left the pool")),
+                Ok(false) => self.end(id, Refusal::unavailable(Reason::NoEndpoints, "the member has left the pool")),
                 Err(refusal) => self.end(id, refusal),
             };
         }
-        let flow = Flow::open(snapshot, route, || {
+        let flow = Flow::open(snapshot, route, &self.proxy.metrics().routes, || {
             let listener = if route.is_logged() { snapshot.listeners.get(&self.listener) } else { None };
             let format = listener.map_or(AccessLogFormat::Off, |listener| listener.options.access_log);
             let telemetry = Arc::clone(&self.proxy.telemetry);
             let mut record = StreamRecord::new(telemetry, StreamProtocol::Udp, key.client, self.listener.port, format);
-            record.fragment = route.fragment.cloned();
+            record.fragment = route.fragment.map(|fragment| fragment.name().clone());
             record
         })?;
         let (id, evicted) = self.table.insert(key, flow, now_ms);
@@ -214,7 +215,7 @@ impl Flows {
 
     fn send(&mut self, id: FlowId, datagram: &[u8]) -> Result<(), Refusal> {
         let Some(Flow { state: State::Forwarded(upstream), record }) = self.table.get_mut(id) else {
-            return Err(Refusal { status: StatusCode::INTERNAL_SERVER_ERROR, why: "the backend is invalid" });
+            return Err(Refusal::new(Reason::NoBackend, StatusCode::INTERNAL_SERVER_ERROR, "the backend is invalid"));
         };
         match upstream.socket.send(datagram) {
             Ok(length) => {

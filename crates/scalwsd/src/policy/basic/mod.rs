@@ -12,10 +12,11 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use proxy_api::admin::codes;
+use router::Reason;
 use zeroize::Zeroizing;
 
 use self::verifier::{Outcome, Verifier};
-use super::{Denial, Reason};
+use super::Denial;
 use crate::resource::{Fault, Keys};
 
 pub(super) use self::verifier::Verifiers;

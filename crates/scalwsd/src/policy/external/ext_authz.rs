@@ -7,11 +7,11 @@ use config::{ExtAuthz, Piece, Template};
 use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
-use router::{EarlyResponse, RequestInfo};
+use router::{EarlyResponse, Reason, RequestInfo};
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
 use super::{AuthOutput, External, Service, TIMEOUT, failed, sanitized_headers};
-use crate::policy::{AdmissionRequest, Denial, Reason};
+use crate::policy::{AdmissionRequest, Denial};
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{HeaderEdits, Origin, for_client};
 use crate::upstream::{Pool, SendError};

@@ -16,10 +16,10 @@ use http::header::{
     WWW_AUTHENTICATE,
 };
 use http::{Method, Request, StatusCode};
-use router::RequestInfo;
+use router::{Reason, RequestInfo};
 
 use super::header_changes::read_file;
-use super::{AdmissionRequest, Denial, Reason};
+use super::{AdmissionRequest, Denial};
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
 use crate::resource::{Fault, Keys};

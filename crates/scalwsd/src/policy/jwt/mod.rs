@@ -12,13 +12,14 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue, WWW_AUTHEN
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{AlgorithmFamily, Header, Validation};
 use proxy_api::admin::codes;
+use router::Reason;
 use serde_json::{Map, Value};
 
 use self::key_set::KeySet;
 pub(super) use self::remote::KeyCaches;
 use self::remote::RemoteKeys;
+use super::Denial;
 use super::header_changes::changeable_name;
-use super::{Denial, Reason};
 use crate::resource::{Fault, Keys};
 use crate::upstream::Pools;
 

@@ -1,8 +1,11 @@
 //! Formats access log lines as JSON objects with the selected fields.
 
+use std::collections::BTreeMap;
+
+use http::HeaderName;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use super::Line;
+use super::{Line, truncate};
 use crate::telemetry::route_metrics::namespace_of;
 
 /// Declares each field with its value, which is `None` where it does not apply.
@@ -13,7 +16,7 @@ macro_rules! fields {
 
         impl Serialize for JsonLine<'_> {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                let JsonLine($line, Fields(selected)) = self;
+                let JsonLine($line, Fields { selected, headers }) = self;
                 let mut map = serializer.serialize_map(None)?;
                 // Always first, because `scalwsctl dump` recognizes the lines that it must remove by this field.
                 map.serialize_entry("time", &$line.time)?;
@@ -21,6 +24,10 @@ macro_rules! fields {
                 $(if selected.next() == Some(&true) && let Some(value) = $value {
                     map.serialize_entry($name, &value)?;
                 })*
+                let headers = present(headers, $line);
+                if !headers.is_empty() {
+                    map.serialize_entry("headers", &headers)?;
+                }
                 map.end()
             }
         }
@@ -47,22 +54,33 @@ fields! { line =>
     "service": line.service,
     "member": line.member.as_deref(),
     "tries": (line.tries > 1).then_some(line.tries),
+    "reason": line.reason,
     "why": line.why,
     "complete": (!line.complete).then_some(false),
     "agent": (!line.agent.is_empty()).then_some(line.agent),
 }
 
-/// A selection of [`FIELDS`]. `time` is always written.
-#[derive(Clone, Copy, Debug)]
-pub struct Fields([bool; FIELDS.len()]);
+/// Returns the chosen headers that a request has.
+fn present<'a>(names: &'a [HeaderName], line: &Line<'_>) -> BTreeMap<&'a str, String> {
+    let pairs = names.iter().zip(line.headers).filter_map(|(name, value)| Some((name.as_str(), value.as_ref()?)));
+    pairs.map(|(name, value)| (name, truncate(&String::from_utf8_lossy(value.as_bytes())).to_owned())).collect()
+}
+
+/// A selection of [`FIELDS`], and further request headers. `time` is always written.
+#[derive(Clone, Debug)]
+pub struct Fields {
+    selected: [bool; FIELDS.len()],
+    pub(super) headers: Vec<HeaderName>,
+}
 
 impl Fields {
-    /// Every field.
-    pub const ALL: Fields = Fields([true; FIELDS.len()]);
+    /// Every field, and no header.
+    pub const ALL: Fields = Fields { selected: [true; FIELDS.len()], headers: Vec::new() };
 
     /// Selects the named fields, or all of them if there are no names.
-    pub fn named(names: &[String]) -> Fields {
-        Fields(std::array::from_fn(|at| names.is_empty() || names.iter().any(|name| name == FIELDS[at])))
+    pub fn named(names: &[String], headers: &[HeaderName]) -> Fields {
+        let selected = std::array::from_fn(|at| names.is_empty() || names.iter().any(|name| name == FIELDS[at]));
+        Fields { selected, headers: headers.to_vec() }
     }
 }
 
@@ -75,11 +93,13 @@ mod tests {
     #[test]
     fn a_line_has_the_time_and_the_selected_fields_that_apply() {
         let fragment = Some("Ingress/shop/web/a.example".to_owned());
-        let line = Line { status: 200, target: "/?secret", agent: "curl", fragment, ..Line::default() };
-        let fields = Fields::named(&["agent", "service", "namespace", "status"].map(str::to_owned));
+        let headers = &[None, Some(http::HeaderValue::from_static("a\"b"))];
+        let line = Line { status: 200, target: "/?secret", agent: "curl", fragment, headers, ..Line::default() };
+        let names = ["x-absent", "x-team"].map(HeaderName::from_static);
+        let fields = Fields::named(&["agent", "service", "namespace", "status"].map(str::to_owned), &names);
         assert_eq!(
             serde_json::to_string(&JsonLine(&line, &fields)).unwrap(),
-            r#"{"time":"1970-01-01T00:00:00.000Z","status":200,"namespace":"shop","agent":"curl"}"#
+            r#"{"time":"1970-01-01T00:00:00.000Z","status":200,"namespace":"shop","agent":"curl","headers":{"x-team":"a\"b"}}"#
         );
     }
 }

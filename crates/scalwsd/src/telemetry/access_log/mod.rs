@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use config::AccessLogFormat;
+use http::{HeaderName, HeaderValue};
 use serde::{Serialize, Serializer};
 
 use super::Metrics;
@@ -91,12 +92,16 @@ pub struct Line<'a> {
     pub member: Option<String>,
     /// The number of attempts; omitted without retries.
     pub tries: u32,
-    /// The reason for a local response or an error.
+    /// The reason code of a response that the proxy generated.
+    pub reason: Option<&'static str>,
+    /// The explanation of such a response or of an error.
     pub why: Option<&'a str>,
     /// `false` if the response was aborted.
     pub complete: bool,
     /// The `User-Agent`, truncated to 1,024 characters.
     pub agent: &'a str,
+    /// The values of [`AccessLog::headers`].
+    pub headers: &'a [Option<HeaderValue>],
     /// The `Referer`; only in the ingress-nginx format.
     pub referer: &'a str,
     /// The size of the request head in HTTP/1.1 encoding; only in the ingress-nginx format.
@@ -181,6 +186,11 @@ impl AccessLog {
     /// Returns whether the log is enabled.
     pub fn is_on(&self) -> bool {
         self.writer.is_some()
+    }
+
+    /// Returns the request headers that JSON lines include.
+    pub fn headers(&self) -> &[HeaderName] {
+        &self.fields.headers
     }
 
     /// Queues a line. If the queue is full, the line is dropped and counted.

@@ -116,17 +116,25 @@ impl Counters {
     }
 
     pub(super) fn add(&self, sample: &Sample) {
-        if let Some(counter) = CODES.by_status.get(usize::from(sample.status)).and_then(|at| self.codes.get(*at)) {
-            counter.fetch_add(1, Relaxed);
-        }
+        self.add_status(sample.status);
         self.observe(Histogram::Request, sample.duration);
         if let Some(upstream) = sample.upstream {
             self.observe(Histogram::Upstream, upstream);
         }
-        if sample.received > 0 {
-            self.received.fetch_add(sample.received, Relaxed);
+        self.add_bytes(sample.received, sample.sent);
+    }
+
+    pub(super) fn add_status(&self, status: u16) {
+        if let Some(counter) = CODES.by_status.get(usize::from(status)).and_then(|at| self.codes.get(*at)) {
+            counter.fetch_add(1, Relaxed);
         }
-        self.sent.fetch_add(sample.sent, Relaxed);
+    }
+
+    pub(super) fn add_bytes(&self, received: u64, sent: u64) {
+        if received > 0 {
+            self.received.fetch_add(received, Relaxed);
+        }
+        self.sent.fetch_add(sent, Relaxed);
     }
 
     /// Returns the number of requests for each value of the `code` label.

@@ -21,7 +21,8 @@ static FAMILIES: [Family; 5] = [
     Family {
         name: "scalwsd_route_requests",
         kind: "counter",
-        help: "Completed requests of an Ingress or route, by status code. 499 means that the client disconnected",
+        help: "Completed requests of an Ingress or route, by status code. 499 means that the client disconnected. \
+               A stream or UDP flow counts when it begins, as 200 if it is forwarded",
         write: write_codes,
     },
     Family {
@@ -39,13 +40,13 @@ static FAMILIES: [Family; 5] = [
     Family {
         name: "scalwsd_route_request_bytes",
         kind: "counter",
-        help: "Request body bytes received",
+        help: "Bytes received in request bodies and streams",
         write: |out, name, series| writeln!(out, "{name}_total{{{}}} {}", series.labels, series.received.load(Relaxed)),
     },
     Family {
         name: "scalwsd_route_response_bytes",
         kind: "counter",
-        help: "Response body bytes sent",
+        help: "Bytes sent in response bodies and streams",
         write: |out, name, series| writeln!(out, "{name}_total{{{}}} {}", series.labels, series.sent.load(Relaxed)),
     },
 ];

@@ -45,7 +45,21 @@ impl RouteMetrics {
 
     /// Counts a finished request, in the overflow series if `series` is new and its namespace may have no more.
     pub fn record(&self, series: &Arc<Series>, sample: &Sample) {
-        series.counters.get().map(|counters| &**counters).unwrap_or_else(|| self.activate(series)).add(sample);
+        self.counters(series).add(sample);
+    }
+
+    /// Counts a new stream or UDP flow as a request with the equivalent status. Its duration is not a latency.
+    pub(crate) fn count_stream(&self, series: &Arc<Series>, status: u16) {
+        self.counters(series).add_status(status);
+    }
+
+    /// Counts bytes of an open stream.
+    pub(crate) fn count_bytes(&self, series: &Arc<Series>, received: u64, sent: u64) {
+        self.counters(series).add_bytes(received, sent);
+    }
+
+    fn counters<'a>(&'a self, series: &'a Arc<Series>) -> &'a Counters {
+        series.counters.get().map(|counters| &**counters).unwrap_or_else(|| self.activate(series))
     }
 
     #[cold]

@@ -94,7 +94,7 @@ impl Guarded {
     }
 
     fn denied(&self, reason: &str) -> u64 {
-        let series = format!("scalwsd_requests_denied_total{{reason=\"{reason}\"}} ");
+        let series = format!("scalwsd_local_responses_total{{reason=\"{reason}\"}} ");
         self.fixture
             .worker
             .proxy

@@ -56,6 +56,13 @@ async fn a_server_speaks_first_and_answers_after_the_client_has_closed_its_half(
         r#"stream_bytes_total{protocol="tcp",direction="received"}"#,
     ];
     assert_eq!(samples.map(|sample| fixture.metric(sample)), [0, 1, 7, 5]);
+    let labels = r#"route_kind="TCPRoute",route_namespace="t",route_name="a",backend="t/a""#;
+    let samples = [
+        format!(r#"route_requests_total{{{labels},code="200"}}"#),
+        format!("route_response_bytes_total{{{labels}}}"),
+        format!("route_request_bytes_total{{{labels}}}"),
+    ];
+    assert_eq!(samples.map(|sample| fixture.metric(&sample)), [1, 7, 5]);
 }
 
 #[tokio::test]
@@ -172,6 +179,8 @@ async fn address_lists_use_the_proxy_protocol_address_and_fail_closed() {
         assert_eq!(greeting_of(client).await, wanted, "{client}");
     }
     assert_eq!(fixture.metric(r#"streams_total{protocol="tcp",result="denied"}"#), 2);
+    let labels = r#"route_kind="TCPRoute",route_namespace="t",route_name="a",backend="""#;
+    assert_eq!(fixture.metric(&format!(r#"route_requests_total{{{labels},code="403"}}"#)), 2);
 }
 
 #[tokio::test]
@@ -225,6 +234,7 @@ async fn a_shutdown_waits_for_open_streams() {
     let route = serve(&mut fixture, "a").await;
     let mut stream = open(&route).await;
     assert!(!fixture.worker.drain(Duration::from_millis(50)).await);
+    assert_eq!(fixture.metric("connections_undrained"), 1);
     assert!(echoes(&mut stream).await);
     drop(stream);
     until(|| fixture.worker.proxy.connections.count() == 0).await;

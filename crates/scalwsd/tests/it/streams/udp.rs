@@ -195,6 +195,9 @@ async fn an_idle_flow_expires_and_is_logged() {
     let line = log.next_json().await;
     let logged = ["protocol", "client", "status", "bytes", "request_bytes"].map(|field| &line[field]);
     assert_eq!(json!(logged), json!(["UDP", client.local_addr().unwrap(), 200, 2, 2]));
+    let text = fixture.worker.proxy.metrics().text();
+    let of_route = |line: &&str| line.starts_with("scalwsd_route_requests_total") && !line.contains("_overflow");
+    assert!(text.lines().find(of_route).is_some_and(|line| line.ends_with(r#"code="200"} 1"#)), "{text}");
     assert_eq!(fixture.metric(ACTIVE), 0);
 }
 
