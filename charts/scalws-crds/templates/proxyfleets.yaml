@@ -2,6 +2,9 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Delete=false
+    helm.sh/resource-policy: keep
   name: proxyfleets.scalws.io
 spec:
   group: scalws.io
@@ -1131,6 +1134,8 @@ spec:
             - workload
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: The observed state of the fleet, written by the leader.
             properties:
               agents:
@@ -1143,7 +1148,7 @@ spec:
               conditions:
                 description: >-
                   Whether the ProxyFleet is accepted, referenced by a class, and live on all
-                  proxies.
+                  proxies. Ready, Reconciling and Stalled follow kstatus.
                 items:
                   description: A condition (metav1.Condition).
                   properties:
@@ -1207,7 +1212,9 @@ spec:
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: The ProxyFleet generation that this status is based on.
+                description: >-
+                  The `metadata.generation` that this status is based on, or -1 before a
+                  controller has seen the object.
                 format: int64
                 type: integer
               stuck:
@@ -1252,6 +1259,9 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Delete=false
+    helm.sh/resource-policy: keep
   name: proxyfleettemplates.scalws.io
 spec:
   group: scalws.io
@@ -2460,6 +2470,11 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Delete=false
+    helm.sh/resource-policy: keep
+  labels:
+    gateway.networking.k8s.io/policy: Inherited
   name: routepolicies.scalws.io
 spec:
   group: scalws.io
@@ -2480,6 +2495,9 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Accepted")].reason
       name: REASON
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: READY
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: AGE
@@ -3051,10 +3069,78 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            default:
+              observedGeneration: -1
             description: The status.
             properties:
+              ancestors:
+                description: The status for each of targetRefs (GEP-713).
+                items:
+                  properties:
+                    ancestorRef:
+                      description: The target.
+                      properties:
+                        group:
+                          description: The API group.
+                          type: string
+                        kind:
+                          description: The kind.
+                          type: string
+                        name:
+                          description: The name.
+                          type: string
+                        namespace:
+                          description: The namespace.
+                          type: string
+                        sectionName:
+                          description: The listener or rule.
+                          type: string
+                      type: object
+                    conditions:
+                      description: Accepted.
+                      items:
+                        description: A condition (metav1.Condition).
+                        properties:
+                          lastTransitionTime:
+                            description: The time when the status last changed.
+                            format: date-time
+                            type: string
+                          message:
+                            description: A human-readable explanation.
+                            type: string
+                          observedGeneration:
+                            description: The ProxyFleet generation that this condition is based on.
+                            format: int64
+                            type: integer
+                          reason:
+                            description: A machine-readable reason.
+                            type: string
+                          status:
+                            description: True, False or Unknown.
+                            type: string
+                          type:
+                            description: The condition type, such as Accepted.
+                            type: string
+                        required:
+                        - type
+                        - status
+                        - reason
+                        - lastTransitionTime
+                        type: object
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - type
+                      x-kubernetes-list-type: map
+                    controllerName:
+                      description: The controller that wrote this entry.
+                      type: string
+                  type: object
+                maxItems: 16
+                type: array
               conditions:
-                description: Accepted and ResolvedRefs. What one fleet refuses is reported on the routes.
+                description: >-
+                  Accepted, ResolvedRefs and Ready. What one fleet refuses is reported on the
+                  routes.
                 items:
                   description: A condition (metav1.Condition).
                   properties:
@@ -3088,6 +3174,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              observedGeneration:
+                description: >-
+                  The `metadata.generation` that this status is based on, or -1 before a
+                  controller has seen the object.
+                format: int64
+                type: integer
             type: object
         required:
         - spec

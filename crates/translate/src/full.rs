@@ -98,7 +98,7 @@ fn read_references(cluster: &ClusterState, stages: &mut Stages, keys: impl IntoI
 }
 
 fn add_backend(translation: &mut Translation, stages: &Stages, backend: &BackendRef) {
-    translation.backends.insert(backend.clone(), stages.members(backend));
+    translation.backends.extend(stages.endpoints(backend).map(|members| (backend.clone(), members)));
 }
 
 fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources) {
@@ -305,6 +305,11 @@ fn compile_policies(cluster: &ClusterState, stages: &mut Stages, translation: &m
         translation.drafts.extend(policies.drafts.clone());
         stages.route_policies.insert(namespace, policies);
     }
+    for id in gateway_ids(cluster, |kind| kind == ObjectKind::BackendTlsPolicy) {
+        let Some(policy) = prepared(cluster, stages, Unit::TlsPolicy(id.clone())).resolve_policy(&id) else { continue };
+        stages.gateway.index_policy(&policy, true);
+        stages.gateway.policies.insert(id.key().clone(), policy);
+    }
 }
 
 fn resolve_gateway_api(cluster: &ClusterState, stages: &mut Stages) {
@@ -314,11 +319,6 @@ fn resolve_gateway_api(cluster: &ClusterState, stages: &mut Stages) {
         };
         resolved.entries().for_each(|entry| stages.gateway.claims.add(entry));
         stages.gateway.resolved.insert(id, resolved);
-    }
-    for id in gateway_ids(cluster, |kind| kind == ObjectKind::BackendTlsPolicy) {
-        let Some(policy) = prepared(cluster, stages, Unit::TlsPolicy(id.clone())).resolve_policy(&id) else { continue };
-        stages.gateway.index_policy(&policy, true);
-        stages.gateway.policies.insert(id.key().clone(), policy);
     }
 }
 

@@ -59,8 +59,8 @@ pub use ingress::rules::invalid_access_control;
 pub use kept_certificates::KeptCertificates;
 pub use model::{
     AcmeChallenge, AcmeHost, BackendRef, CertificateRequest, Condition, Delta, Draft, Finding, FleetConfig, FleetDelta,
-    GatewayDraft, GatewayPort, GatewayService, GatewayStatus, Infrastructure, ListenerDraft, Members, ParentDraft,
-    Served, Severity, Translation, reasons,
+    GatewayDraft, GatewayPort, GatewayService, GatewayStatus, Infrastructure, ListenerDraft, Members, POLICY_AFFECTED,
+    ParentDraft, Served, Severity, Translation, reasons,
 };
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, ObjectKind, SecretBytes};
 pub use owner_table::OwnerTable;

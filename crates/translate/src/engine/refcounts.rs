@@ -146,7 +146,7 @@ impl RefCounts {
         self.sets.flush(ledger, |ledger, fleet, set, members| ledger.members(fleet, &set.into(), members));
         for backend in std::mem::take(&mut self.stale_backends) {
             let wanted = is_referenced(&self.backends, &backend.service, &backend);
-            ledger.backend(&backend, wanted.then(|| stages.members(&backend)));
+            ledger.backend(&backend, if wanted { stages.endpoints(&backend) } else { None });
         }
     }
 

@@ -12,7 +12,6 @@ use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reasons};
 use crate::objects::{FleetProtocol, NamespacedName, ObjectKind, ProxyFleet};
-use crate::references::backend;
 use crate::references::certificate::CertificateState;
 use crate::references::grant::Referrer;
 use crate::references::pool;
@@ -125,12 +124,11 @@ impl Builder<'_> {
             return None;
         }
         let (service, number) = self.rules.default_backend.as_ref()?;
-        let found = backend::default_port(self.view.backend(service), *number, false).map_err(|(reason, why)| {
+        let found = crate::references::default_target(self.view, service, *number, false).map_err(|(reason, why)| {
             let message = format!("Service {service} {why}; unmatched requests get 404");
             self.findings.push(Finding::warning(reason, "spec.settings.defaultBackend", message));
         });
-        let (info, port) = found.ok()?;
-        let name = pool::of_service(&mut self.shared, service, info, port, &pool::PoolOptions::default());
+        let name = pool::of_target(&mut self.shared, &found.ok()?);
         self.backend = Some(BackendRef::from(&name));
         let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
         route.policies = self.rules.plain.access.fleet_chain(&self.rules.policies).finish(&mut self.shared);

@@ -1,4 +1,4 @@
-//! A BackendTLSPolicy makes routes use verified TLS to a Service (GEP-1897).
+//! A BackendTLSPolicy makes routes and Ingresses use verified TLS to a Service (GEP-1897).
 
 use std::sync::Arc;
 
@@ -10,8 +10,9 @@ pub(crate) use super::ca_bundle::CaSource;
 use super::grant::GrantView;
 use super::problem::{DraftParts, Problem, condition};
 use crate::collections::SmallMap;
-use crate::model::{Draft, GatewayStatus, ParentDraft, SecretFile, reasons};
+use crate::model::{Draft, GatewayStatus, ParentDraft, reasons};
 use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, ObjectKind};
+use crate::references::backend::ServiceTls;
 
 /// The limit of `status.ancestors`.
 const ANCESTORS_MAX: usize = 16;
@@ -31,8 +32,8 @@ pub(crate) struct TlsPolicy {
     created: i64,
     generation: i64,
     pub(crate) targets: Vec<Target>,
-    /// The settings and the CA bundle, which is `None` for the system's CAs. An invalid policy closes its Services.
-    pub(crate) tls: Result<(BackendTls, Option<SecretFile>), Problem>,
+    /// An invalid policy closes its Services.
+    pub(crate) tls: Result<Arc<ServiceTls>, Problem>,
     unresolved: Vec<Problem>,
 }
 
@@ -88,7 +89,9 @@ pub(crate) fn resolve(view: &dyn GrantView, id: &ObjectId, policy: &GatewayObjec
     let (bundle, unresolved) = ca_bundle::read(view, id, &references, field, "InvalidKind");
     let tls = settings(policy, spec).map_err(|problem| Problem { reason: "Invalid", ..problem }).and_then(|tls| {
         let missing = if bundle.is_none() { unresolved.first() } else { None };
-        missing.map_or(Ok((tls, bundle)), |problem| Err(Problem { reason: "NoValidCACertificate", ..problem.clone() }))
+        let tls =
+            ServiceTls { ca_name: format!("BackendTLSPolicy/{}", id.key().name), settings: tls, ca_bundle: bundle };
+        missing.map_or(Ok(Arc::new(tls)), |problem| Err(Problem { reason: "NoValidCACertificate", ..problem.clone() }))
     });
     let created = policy.metadata.creation_timestamp;
     let generation = policy.metadata.generation;

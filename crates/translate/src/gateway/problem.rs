@@ -88,7 +88,7 @@ impl DraftParts {
             resources.extend(fleet.iter().flat_map(|fleet| ids.iter().map(|id| ((*fleet).clone(), id.clone()))));
         };
         match &status {
-            GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy => {}
+            GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy(_) => {}
             GatewayStatus::Gateway { listeners, .. } | GatewayStatus::ListenerSet { listeners } => {
                 for listener in listeners.iter() {
                     add(fleets.first(), &listener.resources);

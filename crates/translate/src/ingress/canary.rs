@@ -143,5 +143,5 @@ pub(crate) fn target(view: &dyn ReferenceView, ingress: &Parsed, route: &Route) 
     let (service, wanted) = route.service.as_ref()?;
     let info =
         view.backend(service).filter(|info| info.refused_external_name(ingress.refuses_external_names).is_none())?;
-    Some(Target { service: service.clone(), info: Arc::clone(info), port: info.find(wanted)?.port })
+    crate::references::target(view, service, info, info.find(wanted)?.port).ok()
 }

@@ -1,6 +1,7 @@
 //! A draft is the status of an object before any proxy has acknowledged it.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use config::ResourceId;
@@ -8,6 +9,7 @@ use gateway_types::ParentReference;
 
 use super::{CertificateRequest, Finding, Infrastructure};
 use crate::cluster::FleetName;
+use crate::objects::NamespacedName;
 
 /// How much of an object is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,11 +46,32 @@ impl Condition {
         Condition { kind, status, reason, message: message.into() }
     }
 
+    /// Returns the condition that names the policies of an object in `namespace`, if it has any. Those of other
+    /// namespaces are not named.
+    pub(crate) fn affected<'a>(
+        namespace: &str,
+        policies: impl Iterator<Item = &'a NamespacedName>,
+    ) -> Option<Condition> {
+        let name = |key: &NamespacedName| {
+            if *key.namespace == *namespace {
+                format!("RoutePolicy {}", key.name)
+            } else {
+                "a RoutePolicy of another namespace".to_owned()
+            }
+        };
+        let names = Vec::from_iter(policies.map(name).collect::<BTreeSet<_>>());
+        (!names.is_empty())
+            .then(|| Condition::new(POLICY_AFFECTED, true, "Affected", format!("affected by {}", names.join(", "))))
+    }
+
     /// Creates a condition that is true, with its type as the reason.
     pub(crate) const fn holds(kind: &'static str) -> Condition {
         Condition { kind, status: true, reason: kind, message: Cow::Borrowed("") }
     }
 }
+
+/// The type of the condition on an object that a RoutePolicy affects (GEP-713).
+pub const POLICY_AFFECTED: &str = "scalws.io/RoutePolicyAffected";
 
 /// The status of an object as far as translation can determine it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,6 +90,19 @@ pub struct Draft {
     pub certificate_requests: Box<[CertificateRequest]>,
     /// The rest of the status of a Gateway API object.
     pub gateway: Option<Box<GatewayDraft>>,
+}
+
+impl Draft {
+    /// Returns the conditions of all parents of a route, or of all listeners of a Gateway or ListenerSet.
+    pub fn nested_conditions(&self) -> Vec<&Condition> {
+        match self.gateway.as_ref().map(|gateway| &gateway.status) {
+            Some(GatewayStatus::Route(parents)) => parents.iter().flat_map(|parent| &*parent.conditions).collect(),
+            Some(GatewayStatus::Gateway { listeners, .. } | GatewayStatus::ListenerSet { listeners }) => {
+                listeners.iter().flat_map(|listener| &listener.conditions).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
 }
 
 /// The parts of a Gateway API status that depend on the kind.
@@ -108,8 +144,8 @@ pub enum GatewayStatus {
     Route(Vec<ParentDraft>),
     /// A BackendTLSPolicy, with one entry per Gateway whose routes use one of its Services; at most 16.
     Policy(Vec<ParentDraft>),
-    /// A RoutePolicy, which has only [`Draft::conditions`].
-    RoutePolicy,
+    /// A RoutePolicy, with one entry per `targetRef`.
+    RoutePolicy(Vec<ParentDraft>),
 }
 
 /// The status of one listener.
@@ -132,7 +168,7 @@ pub struct ListenerDraft {
 pub struct ParentDraft {
     /// The reference. For a route it is exactly as in the spec.
     pub reference: ParentReference,
-    /// `Accepted` and `ResolvedRefs`, and `PartiallyInvalid` if it is true.
+    /// `Accepted` and `ResolvedRefs`, and `PartiallyInvalid` and [`POLICY_AFFECTED`] if they are true.
     pub conditions: Cow<'static, [Condition]>,
     /// The fleet of the parent, if it has one.
     pub fleet: Option<FleetName>,

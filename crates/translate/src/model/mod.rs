@@ -10,7 +10,7 @@ mod translation;
 
 pub(crate) use crate::objects::SecretFile;
 pub use acme::{AcmeChallenge, AcmeHost, CertificateRequest};
-pub use draft::{Condition, Draft, GatewayDraft, GatewayStatus, ListenerDraft, ParentDraft, Served};
+pub use draft::{Condition, Draft, GatewayDraft, GatewayStatus, ListenerDraft, POLICY_AFFECTED, ParentDraft, Served};
 pub(crate) use finding::shorten;
 pub use finding::{Finding, Severity, reasons};
 pub(crate) use host::{Claimant, HostClaim, HostKey, HostPorts};

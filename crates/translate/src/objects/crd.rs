@@ -38,7 +38,8 @@ pub fn fleet_definition() -> Value {
     version["subresources"] = json!({ "status": {} });
     let columns = COLUMNS.map(|(name, kind, path)| json!({ "name": name, "type": kind, "jsonPath": path }));
     version["additionalPrinterColumns"] = json!(columns);
-    version["schema"]["openAPIV3Schema"]["properties"]["status"] = schema::<ProxyFleetStatus>();
+    version["schema"]["openAPIV3Schema"]["properties"]["status"] =
+        with_unobserved_default(schema::<ProxyFleetStatus>());
     definition
 }
 
@@ -57,13 +58,46 @@ pub fn route_policy_definition() -> Value {
     version["additionalPrinterColumns"] = json!([
         { "name": "ACCEPTED", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Accepted\")].status" },
         { "name": "REASON", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Accepted\")].reason" },
+        { "name": "READY", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Ready\")].status" },
         { "name": "AGE", "type": "date", "jsonPath": ".metadata.creationTimestamp" },
     ]);
-    let mut conditions = schema::<ProxyFleetStatus>()["properties"]["conditions"].take();
-    conditions["description"] = "Accepted and ResolvedRefs. What one fleet refuses is reported on the routes.".into();
+    let mut of_fleet = schema::<ProxyFleetStatus>()["properties"].take();
+    let conditions = |description: &str| {
+        let mut conditions = of_fleet["conditions"].clone();
+        conditions["description"] = description.into();
+        conditions
+    };
+    let text = |description: &str| json!({ "type": "string", "description": description });
+    let reference = json!({
+        "group": text("The API group."),
+        "kind": text("The kind."),
+        "namespace": text("The namespace."),
+        "name": text("The name."),
+        "sectionName": text("The listener or rule."),
+    });
+    let ancestor = json!({
+        "ancestorRef": { "type": "object", "description": "The target.", "properties": reference },
+        "controllerName": text("The controller that wrote this entry."),
+        "conditions": conditions("Accepted."),
+    });
+    let properties = json!({
+        "conditions": conditions("Accepted, ResolvedRefs and Ready. What one fleet refuses is reported on the routes."),
+        "ancestors": {
+            "type": "array", "maxItems": 16, "description": "The status for each of targetRefs (GEP-713).",
+            "items": { "type": "object", "properties": ancestor },
+        },
+        "observedGeneration": of_fleet["observedGeneration"].take(),
+    });
     version["schema"]["openAPIV3Schema"]["properties"]["status"] =
-        json!({ "type": "object", "description": "The status.", "properties": { "conditions": conditions } });
+        with_unobserved_default(json!({ "type": "object", "description": "The status.", "properties": properties }));
+    definition["metadata"]["labels"] = json!({ "gateway.networking.k8s.io/policy": "Inherited" });
     definition
+}
+
+/// kstatus takes an object without a status for current.
+fn with_unobserved_default(mut status: Value) -> Value {
+    status["default"] = json!({ "observedGeneration": -1 });
+    status
 }
 
 /// Otherwise the API server would drop a misspelled `basicAuth`, and the policy would admit every request.
@@ -82,7 +116,11 @@ fn definition(kind: &str, short_name: &str, description: &str, spec: Value) -> V
     json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": { "name": format!("{plural}.{GROUP}") },
+        "metadata": {
+            "name": format!("{plural}.{GROUP}"),
+            // Deleting a CRD deletes its objects, and routes would lose their policies.
+            "annotations": { "helm.sh/resource-policy": "keep", "argocd.argoproj.io/sync-options": "Delete=false" },
+        },
         "spec": {
             "group": GROUP,
             "scope": "Namespaced",
@@ -173,7 +211,7 @@ mod tests {
     fn faults(schema: &Value, at: &str, out: &mut Vec<String>) {
         let fields = schema.as_object().unwrap();
         for field in ["$ref", "allOf", "anyOf", "oneOf", "not", "nullable", "default", "title"] {
-            if fields.contains_key(field) {
+            if fields.contains_key(field) && (at, field) != ("/status", "default") {
                 out.push(format!("{at}: {field}"));
             }
         }

@@ -237,10 +237,11 @@ pub struct ProxyFleetStatus {
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(extend("format" = "date-time"))]
     pub last_confirmed_time: String,
-    /// The ProxyFleet generation that this status is based on.
+    /// The `metadata.generation` that this status is based on, or -1 before a controller has seen the object.
     #[schemars(extend("format" = "int64"))]
     pub observed_generation: i64,
-    /// Whether the ProxyFleet is accepted, referenced by a class, and live on all proxies.
+    /// Whether the ProxyFleet is accepted, referenced by a class, and live on all proxies. Ready, Reconciling and
+    /// Stalled follow kstatus.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<FleetCondition>,
 }

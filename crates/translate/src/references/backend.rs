@@ -292,4 +292,15 @@ pub(crate) struct Target {
     pub(crate) service: NamespacedName,
     pub(crate) info: Arc<ServiceInfo>,
     pub(crate) port: u16,
+    pub(crate) tls: Option<Arc<ServiceTls>>,
+}
+
+/// What a BackendTLSPolicy requires of the connections to a Service port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ServiceTls {
+    /// Stands for the name of the CA Secret. No Secret can have it.
+    pub(crate) ca_name: String,
+    pub(crate) settings: config::BackendTls,
+    /// `None` for the system's CAs.
+    pub(crate) ca_bundle: Option<crate::model::SecretFile>,
 }

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 
 use config::{
-    BackendTls, Body, Envelope, Kind, MemberSetName, MemberSource, ObjectRef, PoolBody, PoolName, Resource, ResourceId,
-    Restriction, Transport, UpstreamProtocol,
+    BackendTls, Body, CertificateName, Envelope, Kind, MemberSetName, MemberSource, ObjectRef, PoolBody, PoolName,
+    Resource, ResourceId, Restriction, Transport, UpstreamProtocol,
 };
 
-use super::backend::ServiceInfo;
+use super::backend::{ServiceInfo, ServiceTls, Target};
 use crate::model::{BackendRef, SecretFile, ServicePool, SharedResources};
 use crate::objects::{NamespacedName, ObjectKind};
 
@@ -30,7 +30,13 @@ pub(crate) struct PoolOptions<'a> {
     pub(crate) ca_bundle: Option<(&'a str, &'a SecretFile)>,
 }
 
-impl PoolOptions<'_> {
+impl<'a> PoolOptions<'a> {
+    /// Replaces the TLS settings with those of a BackendTLSPolicy.
+    pub(crate) fn require(&mut self, tls: &'a ServiceTls, client_certificate: Option<CertificateName>) {
+        self.tls = Some(BackendTls { client_certificate, ..tls.settings.clone() });
+        self.ca_bundle = tls.ca_bundle.as_ref().map(|file| (tls.ca_name.as_str(), file));
+    }
+
     /// Hashes the name of the CA Secret rather than its contents, so that rotating the CA changes no route.
     fn variant(&self) -> String {
         let protocol = match self.protocol {
@@ -100,6 +106,15 @@ pub(crate) fn of_service(
         shared.resource(service_pool(&name, info, options));
     }
     name
+}
+
+/// Like [`of_service`], with no other options than the BackendTLSPolicy of the target.
+pub(crate) fn of_target(shared: &mut SharedResources, target: &Target) -> PoolName {
+    let mut options = PoolOptions::default();
+    if let Some(tls) = &target.tls {
+        options.require(tls, None);
+    }
+    of_service(shared, &target.service, &target.info, target.port, &options)
 }
 
 /// Builds the pool for a Service port with default options.

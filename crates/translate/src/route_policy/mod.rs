@@ -12,13 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use config::Domain;
+use gateway_types::ParentReference;
 
 use self::compile::ReferencedFiles;
 use self::references::FileReader;
 use crate::collections::SmallMap;
 use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::ingress::annotations::{AuthPath, AuthService};
-use crate::model::{Claimant, Draft, Finding, GatewayStatus, Served, reasons, shorten};
+use crate::model::{Claimant, Draft, Finding, GatewayStatus, ParentDraft, Served, reasons, shorten};
 use crate::objects::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId};
 use crate::references::grant::{GrantView, Referrer};
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
@@ -214,7 +215,19 @@ fn draft(
     findings.splice(0..0, invalid.iter().map(|problem| problem.finding(reasons::REJECTED)).chain(references));
     let generation = whole.metadata.generation;
     let is_refused = unusable.is_some();
-    let status = GatewayStatus::RoutePolicy;
+    let ancestors = targets.iter().enumerate().filter_map(|(at, target)| {
+        let reference = ParentReference {
+            kind: Some(target.id(namespace)?.kind().as_str().into()),
+            name: target.name.as_str().into(),
+            namespace: Some(namespace.into()),
+            section_name: target.section_name.as_deref().map(Into::into),
+            ..ParentReference::default()
+        };
+        let not_found = missing.iter().find(|problem| problem.field == format!("spec.targetRefs[{at}]"));
+        let conditions = vec![condition("Accepted", unusable.as_ref().or(not_found))].into();
+        Some(ParentDraft { reference, conditions, fleet: None, resources: Vec::new() })
+    });
+    let status = GatewayStatus::RoutePolicy(ancestors.collect());
     let mut draft = DraftParts { generation, findings, conditions, is_refused, fleets: Vec::new(), status }.finish();
     // The other warnings leave the whole policy in effect.
     if !is_refused && missing.is_empty() {

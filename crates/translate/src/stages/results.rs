@@ -83,6 +83,12 @@ impl Stages {
         known.cloned().unwrap_or_else(|| Members::from([]))
     }
 
+    /// Returns the endpoints to report for a Service port, or `None` if the proxy resolves its external name instead.
+    pub(crate) fn endpoints(&self, backend: &BackendRef) -> Option<Members> {
+        let info = self.backends.get(&backend.service).and_then(|state| state.info.as_ref());
+        info.is_none_or(|info| info.external.is_none()).then(|| self.members(backend))
+    }
+
     /// Returns the sets that are derived from a Service port, if there are any.
     pub(crate) fn derived(&self, BackendRef { service, port, transport }: &BackendRef) -> Option<&DerivedSets> {
         self.backends.get(service)?.derived.get(&(*transport, *port))

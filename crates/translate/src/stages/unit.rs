@@ -41,12 +41,12 @@ pub(crate) enum Unit {
     Files(NamespacedName),
     /// Compiles the RoutePolicies of a namespace.
     Policies(CompactString),
+    /// Resolves a BackendTLSPolicy.
+    TlsPolicy(ObjectId),
     /// Resolves the references of an Ingress, and registers its claims and canary routes.
     Tls(NamespacedName),
     /// Resolves the certificates of a Gateway or ListenerSet, and registers the claims of its listeners.
     Listeners(ObjectId),
-    /// Resolves a BackendTLSPolicy.
-    TlsPolicy(ObjectId),
     /// Decides the owners of a host. The number is its depth, so wildcards run before the hosts that they cover.
     Host(u16, HostKey),
     /// Assigns an alias to a host.
@@ -207,7 +207,7 @@ impl Unit {
                     keys.extend(parsed.fleet.clone().map(Key::Fleet));
                     keys.extend(annotation_reads(parsed));
                     if !parsed.canary_routes.is_empty() || parsed.annotations.routing.passthrough {
-                        keys.extend(parsed.services().map(Key::Backend));
+                        keys.extend(parsed.services().flat_map(target_reads));
                     }
                 }
             }
@@ -250,7 +250,7 @@ impl Unit {
                         keys.push(Key::Host(host));
                     }
                     keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot.into())));
-                    keys.extend(parsed.services().map(Key::Backend));
+                    keys.extend(parsed.services().flat_map(target_reads));
                 }
             }
         }
@@ -258,6 +258,10 @@ impl Unit {
         keys.dedup();
         keys
     }
+}
+
+fn target_reads(service: NamespacedName) -> [Key; 2] {
+    [Key::Backend(service.clone()), Key::TlsPolicies(service)]
 }
 
 /// Returns the keys of the objects that annotations refer to.
@@ -281,7 +285,7 @@ pub(crate) fn annotation_reads(parsed: &Parsed) -> impl Iterator<Item = Key> {
 /// Returns the keys of a fleet's default backend and default certificate.
 pub(crate) fn fleet_reads(name: &FleetName, state: Option<&FleetState>) -> Vec<Key> {
     let Some(rules) = state.and_then(FleetState::rules) else { return Vec::new() };
-    let service = rules.default_backend.iter().map(|(service, _)| Key::Backend(service.clone()));
+    let service = rules.default_backend.iter().flat_map(|(service, _)| target_reads(service.clone()));
     let secret = fleet::default_certificate(name, rules);
     let grants = secret.as_ref().and_then(|secret| grant_read(&name.namespace, secret));
     service.chain(grants).chain(secret.map(Key::Certificate)).collect()

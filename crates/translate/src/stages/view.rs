@@ -9,6 +9,7 @@ use super::{Key, Stages, Unit};
 use crate::cluster::{ClusterState, FleetName, FleetSettings, Settings};
 use crate::collections::{SmallMap, SmallSet};
 use crate::fleet::{self, FleetOutput, FleetState, PortUse};
+use crate::gateway::backend_tls::{self, TlsPolicyView as _};
 use crate::gateway::parent::ParentView;
 use crate::ingress::canary::{Candidate, Decisions};
 use crate::ingress::class::ClassView;
@@ -20,7 +21,7 @@ use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::tls::{self, TlsChoices};
 use crate::model::{Draft, Finding, HostKey, reasons};
 use crate::objects::{ConfigMap, FINDINGS_MAX, Ingress, IngressClass, NamespacedName, ObjectKind, ProxyFleet, Secret};
-use crate::references::backend::{self, BackendState, ServiceInfo};
+use crate::references::backend::{self, BackendState, ServiceInfo, ServiceTls};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
 use crate::references::route_policy::RoutePolicy;
@@ -141,6 +142,11 @@ impl ReferenceView for View<'_> {
     fn backend(&self, key: &NamespacedName) -> Option<&Arc<ServiceInfo>> {
         self.reads(|| Key::Backend(key.clone()));
         self.stages.backends.get(key)?.info.as_ref()
+    }
+
+    fn service_tls(&self, service: &NamespacedName, port: &str) -> Result<Option<Arc<ServiceTls>>, NamespacedName> {
+        let policy = self.tls_policies(service).and_then(|policies| backend_tls::select(policies, service, port));
+        policy.map(|policy| policy.tls.clone().map_err(|_| policy.key.clone())).transpose()
     }
 
     fn certificate(&self, key: &NamespacedName) -> &CertificateState {

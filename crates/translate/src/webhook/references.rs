@@ -241,6 +241,10 @@ impl ReferenceView for View<'_> {
         self.services.get(key)
     }
 
+    fn service_tls(&self, _: &NamespacedName, _: &str) -> Result<Option<Arc<backend::ServiceTls>>, NamespacedName> {
+        Ok(None)
+    }
+
     fn certificate(&self, key: &NamespacedName) -> &CertificateState {
         if self.is_missing(ObjectKind::Secret, key) { &CertificateState::Missing } else { &self.certificate }
     }

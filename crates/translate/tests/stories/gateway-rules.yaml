@@ -136,6 +136,35 @@ stories:
         - HTTPRoute/a/r on g ResolvedRefs=false BackendNotFound
       findings: [BackendTLSPolicy/a/p Warning Rejected, HTTPRoute/a/r Warning ReferenceInvalid ... BackendTLSPolicy a/p]
 
+  a BackendTLSPolicy covers every way from an Ingress to its Service, whatever the annotations say:
+    fleet: {defaultBackend: {serviceName: web}}
+    services: {a/web: [10.0.0.1], scalws/web: [10.0.0.3]}
+    ingresses:
+      - {name: a/plain, rules: [plain.x.io / Prefix web:80]}
+      - {name: a/annotated, annotations: {backend-protocol: HTTPS, proxy-ssl-name: other.x.io}, rules: [annotated.x.io / Prefix web:80]}
+      - {name: a/pages, annotations: {default-backend: web, custom-http-errors: "503"}, rules: [pages.x.io / Prefix web:80]}
+      - {name: a/main, rules: [main.x.io / Prefix none:80]}
+      - {name: a/canary, annotations: {canary: "true", canary-weight: "10"}, rules: [main.x.io / Prefix web:80]}
+    gatewayApi:
+      BackendTLSPolicy/a/p: {targetRefs: *service, validation: {hostname: whole.x.io, wellKnownCACertificates: System}}
+      BackendTLSPolicy/scalws/p: {targetRefs: *service, validation: {hostname: fleet.x.io, wellKnownCACertificates: System}}
+    expect:
+      resources:
+        pool/a/web/80/tls-...: {tls: {serverName: whole.x.io}}
+        pool/a/web/80/: null
+        pool/scalws/web/80/tls-...: {tls: {serverName: fleet.x.io}}
+        pool/scalws/web/80/: null
+      findings: [Ingress/a/main Warning ServiceNotFound]
+
+  an Ingress never falls back to plain text either:
+    ingresses: [{name: a/i, rules: [h.x.io / Prefix web:80]}]
+    gatewayApi:
+      BackendTLSPolicy/a/p: {targetRefs: *service, validation: {hostname: x.io, caCertificateRefs: [{group: "", kind: ConfigMap, name: none}]}}
+    expect:
+      hosts: {h.x.io: {owner: a, certificates: [], routes: [prefix / -> 503]}}
+      resources: {pool/a/web/80/: null}
+      findings: [BackendTLSPolicy/a/p Warning Rejected, Ingress/a/i Warning ReferenceInvalid ... BackendTLSPolicy a/p]
+
   external names and unknown application protocols are refused:
     objects:
       - {apiVersion: v1, kind: Service, metadata: {namespace: a, name: external}, spec: {type: ExternalName, externalName: web.b.svc, ports: [{port: 80}]}}

@@ -32,7 +32,10 @@ stories:
       RoutePolicy/b/rule: {denySourceRanges: *some, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admin}]}
       RoutePolicy/b/filter: {denySourceRanges: *some, maxBodyBytes: 10}
     expect:
-      conditions: []
+      conditions:
+      - Gateway/a/g scalws.io/RoutePolicyAffected=true Affected
+      - HTTPRoute/b/r on s scalws.io/RoutePolicyAffected=true Affected
+      - ListenerSet/b/s scalws.io/RoutePolicyAffected=true Affected
       actions:
         one.x.io:80 prefix /admin:
           action: {forward: {options: {bodyBytes: 10}}}
@@ -141,6 +144,8 @@ stories:
     expect:
       actions: {h.x.io:80 prefix /: {policies: [a/p/RoutePolicy]}}
       conditions:
+      - Gateway/a/g scalws.io/RoutePolicyAffected=true Affected
+      - HTTPRoute/a/r on g scalws.io/RoutePolicyAffected=true Affected
       - RoutePolicy/a/p ResolvedRefs=false TargetNotFound
       - RoutePolicy/a/q Accepted=false TargetNotFound
       - RoutePolicy/a/q ResolvedRefs=false TargetNotFound
@@ -188,5 +193,5 @@ stories:
       GRPCRoute/a/r: {parentRefs: [{name: g}], rules: [{name: calls, backendRefs: *web}]}
       RoutePolicy/a/p: {denySourceRanges: *some, targetRefs: [{group: gateway.networking.k8s.io, kind: GRPCRoute, name: r, sectionName: calls}]}
     expect:
-      conditions: []
+      conditions: [GRPCRoute/a/r on g scalws.io/RoutePolicyAffected=true Affected]
       actions: {h.x.io:80 ...: {policies: [a/p/RoutePolicy]}}

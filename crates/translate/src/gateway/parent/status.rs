@@ -39,6 +39,7 @@ pub(crate) fn draft(
     parent: &Parent,
     resolved: &Resolved,
     mut findings: Vec<Finding>,
+    affected: Option<Condition>,
 ) -> Arc<Draft> {
     findings.extend(parent.findings.iter().cloned());
     let mut listeners = Vec::new();
@@ -78,6 +79,7 @@ pub(crate) fn draft(
     let attached_listener_sets = view.attached_listener_sets(parent.id());
     let is_refused = parent.refusal.is_some() || invalid.len() == listeners.len();
     let mut conditions = parent_conditions(parent, &invalid);
+    conditions.extend(affected);
     let status = if parent.id().kind() == ObjectKind::Gateway {
         let client_certificate = resolved.client_certificate.as_ref().and_then(|found| found.as_ref().err());
         findings.extend(client_certificate.map(|problem| problem.finding(reasons::REFERENCE_INVALID)));

@@ -49,6 +49,8 @@ pub(super) struct Backends<'a> {
     pub(super) ports: BTreeSet<BackendRef>,
     /// The BackendTLSPolicies of the Services, including those without effect.
     pub(super) policies: BTreeSet<NamespacedName>,
+    /// The RoutePolicies that apply to any rule.
+    pub(super) route_policies: BTreeSet<NamespacedName>,
     pub(super) unresolved: Vec<Problem>,
     pub(super) findings: Vec<Finding>,
 }
@@ -59,8 +61,17 @@ impl<'a> Backends<'a> {
         route: &'a ObjectId,
         client_certificate: ClientCertificate,
     ) -> Backends<'a> {
-        let (ports, policies) = Default::default();
-        Backends { view, route, client_certificate, ports, policies, unresolved: Vec::new(), findings: Vec::new() }
+        let (ports, policies, route_policies) = Default::default();
+        Backends {
+            view,
+            route,
+            client_certificate,
+            ports,
+            policies,
+            route_policies,
+            unresolved: Vec::new(),
+            findings: Vec::new(),
+        }
     }
 
     /// Records a reference without which a rule cannot be served. Returns the problem of that rule.
@@ -112,17 +123,14 @@ impl<'a> Backends<'a> {
             Traffic::Tcp | Traffic::Passthrough | Traffic::Udp => UpstreamProtocol::Raw,
         };
         let mut options = PoolOptions { protocol, udp: transport == Transport::Udp, ..PoolOptions::default() };
-        // A Secret cannot have this name, so the pool differs from those of Ingresses.
-        let ca_name = policy.map(|policy| format!("BackendTLSPolicy/{}", policy.key.name)).unwrap_or_default();
         if let Some(policy) = policy {
             let unusable = |what: String| Problem::new("BackendNotFound", field, format!("{what}; see its status"));
             let invalid = |_| unusable(format!("BackendTLSPolicy {} of Service {name} is invalid", policy.key));
-            let (tls, ca_bundle) = policy.tls.as_ref().map_err(invalid)?;
+            let tls = policy.tls.as_ref().map_err(invalid)?;
             let missing = || unusable("the client certificate of the Gateway is not usable".to_owned());
             let client_certificate =
                 self.client_certificate.clone().map(|name| name.ok_or_else(missing)).transpose()?;
-            options.tls = Some(config::BackendTls { client_certificate, ..tls.clone() });
-            options.ca_bundle = ca_bundle.as_ref().map(|file| (ca_name.as_str(), file));
+            options.require(tls, client_certificate);
         }
         Ok(pool::of_service(shared, &name, info, port.port, &options))
     }

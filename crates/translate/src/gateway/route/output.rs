@@ -126,7 +126,10 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
         });
         let unresolved = variants().find_map(|variant| variant.backends.unresolved.first());
         let always = [condition("Accepted", outcome.as_ref().err()), condition("ResolvedRefs", unresolved)];
-        parents.push((attachment, ParentDraft::share(always.into_iter().chain(dropped).collect()), outcome));
+        let policies = variants().flat_map(|variant| &variant.backends.route_policies);
+        let affected = if outcome.is_ok() { Condition::affected(&route.id.key().namespace, policies) } else { None };
+        let conditions = always.into_iter().chain(dropped).chain(affected).collect();
+        parents.push((attachment, ParentDraft::share(conditions), outcome));
     }
 
     let (fragments, ids) = builder.fragments(extent);

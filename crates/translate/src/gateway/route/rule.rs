@@ -94,6 +94,7 @@ impl Builder<'_, '_> {
         let Filters { changes, redirect, mirrors, cors, auth, references, has_auth, is_closed } = filters?;
         let bound = context.bind(self.field, spec.name, &references);
         let bound = bound.map_err(|problem| self.backends.unresolvable(problem))?;
+        self.backends.route_policies.extend(bound.iter().map(|policy| policy.key.clone()));
         let mut forward = forward?;
         ForwardSettings::apply(&Vec::from_iter(bound.iter().map(|policy| &policy.compiled.forwarding)), &mut forward);
         let rewrites_path =

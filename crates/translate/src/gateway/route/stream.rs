@@ -73,6 +73,7 @@ fn route_policies(
     rule_name: Option<&str>,
 ) -> Result<Vec<Policy>, Problem> {
     let bound = context.bind(field, rule_name, &[])?;
+    backends.route_policies.extend(bound.iter().map(|policy| policy.key.clone()));
     if let Some(policy) = bound.iter().find(|policy| policy.compiled.requires_http()) {
         let message = format!(
             "the authentication and rules of RoutePolicy {} cannot be enforced without HTTP; limit its targets with \

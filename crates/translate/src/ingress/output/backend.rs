@@ -8,8 +8,8 @@ use super::Builder;
 use crate::ingress::parse::Route;
 use crate::model::{BackendRef, Finding, reasons};
 use crate::objects::{NamespacedName, PortRef};
-use crate::references::ReferenceView;
-use crate::references::backend::{PortMatch, ServiceInfo, Target, default_port};
+use crate::references::backend::{PortMatch, ServiceInfo, Target};
+use crate::references::{self, ReferenceView};
 
 impl Builder<'_> {
     /// Resolves the backend of a route and reports a failure.
@@ -47,17 +47,18 @@ impl Builder<'_> {
         number: Option<u16>,
         refuses_external_names: bool,
     ) -> Option<Target> {
-        let found = default_port(self.view.backend(name), number, refuses_external_names).map_err(|(reason, why)| {
-            self.report_annotation(
-                annotation,
-                Finding::warning,
-                reason,
-                &format!("Service {name} {why}, so it cannot serve error pages"),
-            );
-        });
-        let (info, port) = found.ok()?;
-        self.refers_to(name, port);
-        Some(Target { service: name.clone(), info: Arc::clone(info), port })
+        let found =
+            references::default_target(self.view, name, number, refuses_external_names).map_err(|(reason, why)| {
+                self.report_annotation(
+                    annotation,
+                    Finding::warning,
+                    reason,
+                    &format!("Service {name} {why}, so it cannot serve error pages"),
+                );
+            });
+        let target = found.ok()?;
+        self.refers_to(name, target.port);
+        Some(target)
     }
 
     fn refers_to(&mut self, name: &NamespacedName, port: u16) {
@@ -89,7 +90,8 @@ impl Builder<'_> {
         info.endpoint_findings(name, (Transport::Tcp, found.port), port_field)
             .into_iter()
             .for_each(|finding| self.report(finding));
-        Ok(Target { service: name.clone(), info: Arc::clone(info), port: found.port })
+        references::target(self.view, name, info, found.port)
+            .map_err(|why| Finding::warning(reasons::REFERENCE_INVALID, field(), format!("Service {name} {why}")))
     }
 }
 

@@ -76,7 +76,10 @@ impl<'a> Builder<'a> {
             cluster_ip: upstream.service_upstream,
             ..PoolOptions::default()
         };
-        if let Some(tls) = &upstream.tls {
+        // The owner of the Service decides how it is verified, whatever the annotations say.
+        if let Some(tls) = &target.tls {
+            options.require(tls, self.resolved.backend_certificate.clone());
+        } else if let Some(tls) = &upstream.tls {
             options.tls = Some(BackendTls {
                 server_name: tls.name.clone().unwrap_or_else(|| server_name(target, host)),
                 ca_bundle: None,
@@ -91,7 +94,7 @@ impl<'a> Builder<'a> {
             options.ca_bundle = secret.zip(self.resolved.backend_ca_bundle.as_ref());
         }
         let pool = pool::of_service(&mut self.shared, &target.service, &target.info, target.port, &options);
-        if let Some(tls) = &options.tls {
+        if let (Some(tls), None) = (&options.tls, &target.tls) {
             self.check_backend_tls(target, &tls.server_name);
         }
         pool
@@ -148,13 +151,7 @@ impl<'a> Builder<'a> {
         ];
         let headers = headers.into_iter().filter(|(_, value)| text::header_value(value).is_ok());
         Some(Box::new(ErrorPages {
-            pool: pool::of_service(
-                &mut self.shared,
-                &target.service,
-                &target.info,
-                target.port,
-                &PoolOptions::default(),
-            ),
+            pool: pool::of_target(&mut self.shared, &target),
             statuses: upstream.error_statuses.clone(),
             only_own: upstream.only_own_errors,
             when_empty: is_its_own,
