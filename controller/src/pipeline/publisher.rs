@@ -124,6 +124,11 @@ impl Publisher {
             let redrafted = report.translated(&delta);
             let mut users = publications.iter().any(|(_, ids, _)| ids.is_none()).then(|| users_by_fleet(&delta));
             for (name, ids, publication) in publications {
+                let has_moved = report.proxies().fleets().get(&name).is_some_and(|fleet| {
+                    (fleet.version, fleet.member_version)
+                        != (publication.published.version, publication.published.member_version)
+                });
+                let age_us = if has_moved && ids.is_some() { timer.as_deref().map(BatchTimer::age_us) } else { None };
                 let objects = match ids {
                     Some(ids) => report.objects().objects_of(&name, &ids),
                     None => {
@@ -131,6 +136,9 @@ impl Publisher {
                     }
                 };
                 record(report, &name, publication, objects);
+                if let Some(age_us) = age_us {
+                    report.time_change(&name, self.report.now_us().saturating_sub(age_us));
+                }
             }
             report.redrafted(&delta, redrafted);
             for (gateway, draft) in delta.drafts.iter().filter(|(object, _)| object.kind() == ObjectKind::Gateway) {

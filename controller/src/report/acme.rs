@@ -183,6 +183,7 @@ impl Report {
             return Some(format!("the pods of fleet {fleet} have not been listed yet"));
         }
         let (NotApplied::NoProxy(why)
+        | NotApplied::Down(why)
         | NotApplied::Lagging(why)
         | NotApplied::Rejected(why)
         | NotApplied::NotLive(why)) = self.not_applied(fleet, &resources, None, desired, now_us)?;

@@ -156,9 +156,9 @@ impl Report {
                     entry.add(&Effect {
                         kind: EffectKind::Warning,
                         fleet: fleet.to_string(),
-                        host: String::new(),
                         object: user.to_string(),
                         message: "invalid; the previous certificate is served".to_owned(),
+                        ..Effect::default()
                     });
                 }
             }
@@ -191,6 +191,17 @@ impl Report {
         let Certificates { by_expiry, now_s, .. } = &*self.certificates;
         let past = by_expiry.range(..*now_s).rev().flat_map(each).take(count);
         past.chain(by_expiry.range(*now_s..).flat_map(each).take(count)).collect()
+    }
+
+    /// Returns the earliest `notAfter` among the certificates that the objects of each namespace are served with.
+    pub(super) fn first_expiries(&self) -> BTreeMap<&str, i64> {
+        let mut first = BTreeMap::new();
+        for (end, keys) in &self.certificates.by_expiry {
+            for user in keys.iter().flat_map(|(fleet, id)| self.objects.users.of(fleet, id)) {
+                first.entry(&*user.key().namespace).or_insert(*end);
+            }
+        }
+        first
     }
 }
 

@@ -9,7 +9,9 @@ use status::{
     AgentStatus, BackendStatus, ConditionStatus, Document, Event, EventType, FileFindingStatus, FileStatus,
     FleetStatus, ListenerStatus, ObjectStatus, Overview, Served,
 };
-use translate::{BackendRef, Condition, FleetName, NamespacedName, ObjectId, ObjectKind, Severity, reasons};
+use translate::{
+    BackendRef, Condition, Draft, Finding, FleetName, NamespacedName, ObjectId, ObjectKind, Severity, reasons,
+};
 
 use super::gateway_status::StatusContext;
 use super::liveness::backend_status;
@@ -202,6 +204,14 @@ impl Report {
         status
     }
 
+    /// Returns why a Secret that an object names does not give it a certificate, such as one that cert-manager has not
+    /// written yet.
+    pub(crate) fn missing_certificate(&self, object: &ObjectId) -> Option<String> {
+        let draft = self.objects.drafts.get(object)?;
+        let of_listener = draft.nested_conditions().into_iter().find(|it| it.reason == "InvalidCertificateRef");
+        unusable_secret(draft).map(ToString::to_string).or(of_listener.map(|it| it.message.to_string()))
+    }
+
     /// Returns how much of an object is in the configuration, excluding quarantined resources.
     pub(crate) fn served(&self, object: &ObjectId) -> Served {
         let Some(draft) = self.objects.drafts.get(object).filter(|draft| !super::objects::is_unused_policy(draft))
@@ -214,10 +224,7 @@ impl Report {
         let has_quarantined = draft.resources.iter().any(is_quarantined);
         let mut routes = draft.resources.iter().filter(|(_, id)| id.kind == config::Kind::Fragment);
         // The routes exist, but clients that verify certificates cannot reach them.
-        let lacks_certificate = draft.findings.iter().any(|finding| {
-            let unusable = [reasons::SECRET_MISSING, reasons::CERTIFICATE_INVALID, reasons::CERTIFICATE_MISMATCH];
-            finding.severity == Severity::Warning && unusable.contains(&finding.reason)
-        });
+        let lacks_certificate = unusable_secret(draft).is_some();
         let is_outdated = self.is_stalled(object) || self.kept_certificate_events(object).next().is_some();
         match draft.served {
             translate::Served::Refused => Served::Refused,
@@ -226,6 +233,11 @@ impl Report {
             _ => Served::Partly,
         }
     }
+}
+
+fn unusable_secret(draft: &Draft) -> Option<&Finding> {
+    let unusable = [reasons::SECRET_MISSING, reasons::CERTIFICATE_INVALID, reasons::CERTIFICATE_MISMATCH];
+    draft.findings.iter().find(|finding| finding.severity == Severity::Warning && unusable.contains(&finding.reason))
 }
 
 fn conditions(conditions: &[Condition], parent: Option<String>) -> impl Iterator<Item = ConditionStatus> {

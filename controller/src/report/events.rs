@@ -10,6 +10,8 @@ use super::provisioning::NotProvisioned;
 pub(crate) const LIVE: &str = "Live";
 /// Only some proxies serve the generation. Not in the status API either.
 pub(crate) const PARTLY_LIVE: &str = "PartlyLive";
+/// A backend has no ready endpoint. The object still counts as live.
+pub(crate) const NO_ENDPOINTS: &str = "NoEndpoints";
 /// The Service of a ProxyFleet has no address to give to Ingresses.
 const NO_ADDRESS: &str = "NoAddress";
 /// The objects of a Gateway's own fleet cannot be created or repaired.
@@ -60,6 +62,7 @@ impl Report {
             let message = why.to_owned();
             events.push(Event { kind: EventType::Warning, reason, message });
         }
+        events.extend(self.endpoint_events(object));
         events.extend(self.certificates_of(object).filter_map(expired));
         events.extend(self.kept_certificate_events(object));
         events.extend(self.rollout_event(object));
@@ -69,6 +72,15 @@ impl Report {
         let mut seen = std::collections::BTreeSet::new();
         events.retain(|event| seen.insert(event.clone()));
         events
+    }
+
+    /// Returns an Event for each backend of an object that has no ready endpoint.
+    pub(crate) fn endpoint_events(&self, object: &ObjectId) -> impl Iterator<Item = Event> {
+        self.objects.empty_backends_of(object).into_iter().map(|backend| Event {
+            kind: EventType::Warning,
+            reason: NO_ENDPOINTS.to_owned(),
+            message: format!("Service {backend} has no ready endpoint, so requests for it fail; check its selector and the readiness of its pods"),
+        })
     }
 
     /// Returns Events for errors in the object's manifests. The object is rejected if no earlier version is active.
@@ -119,6 +131,7 @@ mod tests {
             .iter()
             .copied()
             .chain(own)
+            .chain([NO_ENDPOINTS])
             .chain(["RollingOut", "RolledBack", "RolledOut"])
             .chain(super::super::acme::REASONS)
             .collect();

@@ -1,19 +1,25 @@
 //! Completes the conditions of Gateway API objects with what the proxies acknowledged.
 //!
 //! `Programmed` becomes true once all ready proxies serve the listeners. It stays true for that generation unless a
-//! proxy fails to serve them, so that new pods and failover do not reset it. The status on the API server is that
-//! memory.
+//! proxy fails to serve them or no proxy is left, so that new pods and failover do not reset it. The status on the API
+//! server is that memory. [`LIVE`] of a route and `Ready` of a RoutePolicy work the same way.
 
 use serde_json::Value;
-use translate::{Condition, Draft, FleetName, GatewayStatus, ListenerDraft, ObjectId, ParentDraft, Served};
+use translate::{
+    Condition, Draft, FleetName, GatewayStatus, ListenerDraft, NamespacedName, ObjectId, ObjectKind, POLICY_AFFECTED,
+    ParentDraft, Served,
+};
 
-use super::Report;
 use super::liveness::NotApplied;
 use super::provisioning::NotProvisioned;
+use super::{Report, readiness};
 use crate::fleets::Fleets;
 
 /// The condition that reports rejections and lagging proxies. It is absent while there are none.
 pub(crate) const APPLIED: &str = "scalws.io/Applied";
+/// The condition of a route that all ready proxies of all its parents serve in full. It is absent unless it is true, and
+/// only the first parent has it, because `kubectl wait` needs a JSONPath with one result.
+pub(crate) const LIVE: &str = "scalws.io/Live";
 const PROGRAMMED: &str = "Programmed";
 const APPLYING: &str = "waiting for the controller to apply the Gateway's Deployment and Service";
 
@@ -52,6 +58,12 @@ fn has(holder: &Value, kind: &str, status: &str, generation: i64) -> bool {
     conditions.any(|it| it["type"] == kind && it["status"] == status && it["observedGeneration"] == generation)
 }
 
+/// Returns whether a RoutePolicy affects the object of a draft.
+pub(super) fn is_affected(draft: &Draft) -> bool {
+    let mut conditions = draft.conditions.iter().chain(draft.nested_conditions());
+    conditions.any(|condition| condition.kind == POLICY_AFFECTED)
+}
+
 fn is_false(conditions: &[Condition], kind: &str) -> bool {
     conditions.iter().any(|condition| condition.kind == kind && !condition.status)
 }
@@ -60,6 +72,7 @@ fn is_false(conditions: &[Condition], kind: &str) -> bool {
 fn programmed(not_applied: Option<&NotApplied>, was_programmed: bool) -> Condition {
     match not_applied {
         Some(NotApplied::NotLive(why)) => Condition::new(PROGRAMMED, false, "Invalid", why.clone()),
+        Some(NotApplied::Down(why)) => Condition::new(PROGRAMMED, false, "Pending", why.clone()),
         Some(NotApplied::NoProxy(why) | NotApplied::Lagging(why) | NotApplied::Rejected(why)) if !was_programmed => {
             Condition::new(PROGRAMMED, false, "Pending", why.clone())
         }
@@ -72,7 +85,7 @@ fn applied(not_applied: NotApplied, names_laggards: bool) -> Option<Condition> {
         NotApplied::NotLive(why) => ("NotLive", why),
         NotApplied::Rejected(why) => ("Rejected", why),
         NotApplied::Lagging(why) if names_laggards => ("Lagging", why),
-        NotApplied::Lagging(_) | NotApplied::NoProxy(_) => return None,
+        NotApplied::Lagging(_) | NotApplied::NoProxy(_) | NotApplied::Down(_) => return None,
     };
     Some(Condition::new(APPLIED, false, reason, message))
 }
@@ -92,7 +105,8 @@ impl Report {
             is_waiting: false,
         };
         match &gateway.status {
-            GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy => {}
+            GatewayStatus::Class { .. } => {}
+            GatewayStatus::RoutePolicy(targets) => self.add_targets(&mut status, object, targets, context),
             GatewayStatus::Gateway { listeners, addresses, .. } => {
                 self.add_listeners(&mut status, draft, listeners, addresses, context);
             }
@@ -112,8 +126,10 @@ impl Report {
         parents: &'a [ParentDraft],
         context: &StatusContext<'_>,
     ) {
-        let mut written = ["parents", "ancestors"].into_iter().flat_map(|field| list(&context.written[field]));
-        let names_laggards = context.names_laggards || written.any(|it| has(it, APPLIED, "False", status.generation));
+        let written = || ["parents", "ancestors"].into_iter().flat_map(|field| list(&context.written[field]));
+        let names_laggards = context.names_laggards || written().any(|it| has(it, APPLIED, "False", status.generation));
+        let was_live = written().any(|it| has(it, LIVE, "True", status.generation));
+        let mut is_live = object.kind().is_route() && self.is_fully_served(object);
         for parent in parents {
             let mut conditions = parent.conditions.to_vec();
             // A refused object has only claims, and its conditions already give the reason.
@@ -126,9 +142,54 @@ impl Report {
                 self.not_applied(fleet, &parent.resources, Some(object), context.desired, context.now_us)
             });
             status.is_waiting |= not_applied.is_some();
+            is_live &= match &not_applied {
+                None => fleet.is_some(),
+                Some(NotApplied::NotLive(_) | NotApplied::Rejected(_)) => false,
+                Some(NotApplied::NoProxy(_) | NotApplied::Down(_) | NotApplied::Lagging(_)) => was_live,
+            };
             conditions.extend(not_applied.and_then(|why| applied(why, names_laggards)));
             status.parents.push((parent, conditions));
         }
+        if is_live && let Some((_, conditions)) = status.parents.first_mut() {
+            conditions.push(Condition::new(LIVE, true, "Live", "all ready proxies acknowledged this generation"));
+        }
+    }
+
+    /// Adds the ancestors and the readiness of a RoutePolicy.
+    fn add_targets<'a>(
+        &self,
+        status: &mut CompleteStatus<'a>,
+        policy: &ObjectId,
+        targets: &'a [ParentDraft],
+        context: &StatusContext<'_>,
+    ) {
+        for target in targets {
+            let Some(kind) = target.reference.kind.as_deref().and_then(ObjectKind::parse) else { continue };
+            let id = ObjectId::new(kind, NamespacedName::new(&policy.key().namespace, &target.reference.name));
+            // Another controller serves the target, and does not enforce the policy.
+            if self.served(&id) != status::Served::NotOurs {
+                status.parents.push((target, target.conditions.to_vec()));
+            }
+        }
+        let failed = |kind| status.conditions.iter().find(|condition| condition.kind == kind && !condition.status);
+        let conditions = match (failed("ResolvedRefs"), failed("Accepted")) {
+            // A Secret or a target may be applied after the policy.
+            (Some(unresolved), accepted) if accepted.is_none_or(|it| it.message == unresolved.message) => {
+                readiness::reconciling(unresolved.reason, &unresolved.message)
+            }
+            (_, Some(invalid)) => readiness::stalled(invalid.reason, &invalid.message),
+            _ if has(context.written, readiness::READY, "True", status.generation)
+                || self.fleets_needed_by(policy).is_empty()
+                || self.live_for_ms(policy, context.desired, context.now_us).is_some() =>
+            {
+                readiness::ready("the policy is in effect wherever it is used")
+            }
+            _ => {
+                status.is_waiting = true;
+                readiness::reconciling("Applying", "not all proxies have acknowledged this generation")
+            }
+        };
+        status.conditions.extend(conditions);
     }
 
     /// `wanted` are the addresses that the spec asks for.

@@ -2,6 +2,7 @@
 
 use push::grpc::server::Lane;
 use status::AgentState;
+use translate::FleetName;
 
 use super::{Agent, FleetReport, Report};
 
@@ -19,6 +20,11 @@ impl Agent {
     /// Returns whether the proxy receives traffic: its pod is ready or, without a known pod, it is connected.
     pub(super) fn is_ready(&self) -> bool {
         self.pod.as_ref().map_or(self.connected, |pod| pod.ready)
+    }
+
+    /// Returns whether the proxy receives traffic and is not known to be down.
+    pub(super) fn is_serving(&self) -> bool {
+        self.is_ready() && !(self.connected && self.proxy_down)
     }
 
     /// Returns why the agent's last reported state cannot be relied on, if so.
@@ -116,6 +122,12 @@ impl FleetReport {
 }
 
 impl Report {
+    /// Returns whether a fleet is known to have no proxy that serves traffic.
+    pub(super) fn is_down(&self, name: &FleetName, now_us: u64) -> bool {
+        let is_serving = self.proxies.fleets.get(name).is_none_or(|fleet| fleet.agents.values().any(Agent::is_serving));
+        !is_serving && self.count_proxies(name, now_us).1
+    }
+
     /// Reevaluates all agents. Must be called periodically, because timeouts and lag produce no event.
     pub fn check_health(&mut self, now_us: u64) {
         self.proxies.edit_silently().checked_us = now_us;
@@ -156,8 +168,28 @@ impl Report {
                 stays
             });
             fleet.agents = agents;
+            // A trial delays changes on purpose, and a fleet without proxies has its own alert.
+            let counted = fleet.agents.values().filter(|agent| agent.is_ready() && !fleet.is_trying);
+            let applied = counted.map(|agent| (agent.applied.unwrap_or_default(), agent.member_version));
+            fleet.timeliness.check(applied, now_us);
+        }
+        let changed = self.proxies.fleets.iter().filter(|(name, fleet)| fleet.was_down != self.is_down(name, now_us));
+        for name in changed.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            if let Some(fleet) = self.fleet_mut(&name) {
+                fleet.was_down = !fleet.was_down;
+            }
+            self.status_targets.edit().mark_gateways_dirty(&name);
         }
         self.proxies.edit_if(is_news);
+    }
+
+    /// Starts to time the latest publication of a fleet, whose change the controller saw at `seen_us`.
+    pub(crate) fn time_change(&mut self, name: &FleetName, seen_us: u64) {
+        if self.leads()
+            && let Some(fleet) = self.proxies.edit_silently().fleets.get_mut(name)
+        {
+            fleet.timeliness.start(fleet.version, fleet.member_version, seen_us);
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use k8s_openapi::jiff::Timestamp;
 use push::Version;
-use status::{ChangeRecord, Effect, EffectKind};
+use status::{ChangeRecord, Effect, EffectKind, namespace_of};
 use translate::{FleetName, NamespacedName, ObjectId, ObjectKind};
 
 use super::{FleetReport, Report};
@@ -59,10 +59,6 @@ impl Entry {
     fn namespace(&self) -> &str {
         namespace_of(&self.record.object)
     }
-}
-
-fn namespace_of(object: &str) -> &str {
-    object.split('/').nth(1).unwrap_or_default()
 }
 
 /// Parses `Kind/namespace/name`.
@@ -209,6 +205,13 @@ impl Report {
             true
         });
         live.take(CHECKED_MAX).for_each(drop);
+    }
+
+    /// Returns the fleets in which a change of a namespace is not live yet, such as one that an object has left.
+    pub(crate) fn fleets_behind(&self, namespace: &str) -> BTreeSet<FleetName> {
+        let numbers = self.history.by_namespace.get(namespace).into_iter().flatten();
+        let entries = numbers.filter_map(|number| self.history.entries.get(number));
+        entries.flat_map(|entry| &entry.awaited).map(|(fleet, ..)| fleet.clone()).collect()
     }
 
     /// Returns the changes for the overview. Their effects would reveal access rules to every reader of the status.

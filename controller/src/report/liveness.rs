@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use config::{HostName, Kind, PoolName, ResourceId};
+use config::{HostName, Kind, ResourceId};
 use proxy_api::admin::NotLive;
 use status::{AgentLiveness, AgentState, BackendStatus, Liveness, RolloutState, Served, Why, display_name};
 use translate::{
     BackendRef, Draft, FleetName, GatewayStatus, Members, NamespacedName, ObjectId, ObjectKind, ParentDraft,
 };
 
+use super::resource_users::pools;
 use super::{Agent, FleetReport, Report};
 use crate::fleets::Fleets;
 
@@ -37,15 +38,13 @@ pub(crate) fn not_live(entry: &NotLive) -> String {
     format!("{} is not live: {} ({})", display_name(&entry.resource), entry.message, entry.code)
 }
 
-fn pools<'a>(resources: impl Iterator<Item = &'a ResourceId>) -> impl Iterator<Item = PoolName> {
-    resources.filter(|id| id.kind == Kind::Pool).filter_map(|id| PoolName::from_name(&id.name).ok())
-}
-
 /// Why resources are not live on all ready proxies. Each variant has a message that names the cause.
 #[derive(Debug)]
 pub(super) enum NotApplied {
-    /// The fleet has no ready proxy.
+    /// The fleet has no ready proxy so far.
     NoProxy(String),
+    /// The fleet is known to have no proxy that serves traffic.
+    Down(String),
     /// A proxy has not acknowledged them yet.
     Lagging(String),
     /// A proxy rejected the whole generation or their endpoints.
@@ -104,19 +103,23 @@ impl<'a> Requirements<'a> {
         self.failed_resource(agent).map(not_live).or_else(unlisted)
     }
 
-    /// Builds the status entry for an agent; the object is live unless a reason is given.
-    fn at(&self, name: &str, agent: &Agent, not_live_reason: Option<String>, now_us: u64) -> AgentLiveness {
+    /// Returns a lower bound on how long an agent on which the object is live has served it.
+    fn live_for_ms(&self, agent: &Agent, now_us: u64) -> Option<u64> {
         let since_us = agent.history.reached(self.generation).map(|since| since.max(agent.recovered_us));
         let on_this_stream_ms = since_us.map(|since| now_us.saturating_sub(since) / 1_000);
         let first_root = if agent.recovered_us == 0 { self.first_root } else { None };
-        let across_streams_ms = first_root.and_then(|first| agent.served_earlier.for_ms(first, now_us));
+        on_this_stream_ms.max(first_root.and_then(|first| agent.served_earlier.for_ms(first, now_us)))
+    }
+
+    /// Builds the status entry for an agent; the object is live unless a reason is given.
+    fn at(&self, name: &str, agent: &Agent, not_live_reason: Option<String>, now_us: u64) -> AgentLiveness {
         AgentLiveness {
             fleet: self.name.to_string(),
             agent: name.to_owned(),
             node: agent.node().to_owned(),
             state: self.fleet.state_of(agent, now_us),
             live: not_live_reason.is_none(),
-            for_ms: if not_live_reason.is_none() { on_this_stream_ms.max(across_streams_ms) } else { None },
+            for_ms: if not_live_reason.is_none() { self.live_for_ms(agent, now_us) } else { None },
             why: not_live_reason.unwrap_or_default(),
         }
     }
@@ -214,12 +217,14 @@ impl Report {
         desired: &Fleets,
         now_us: u64,
     ) -> Option<NotApplied> {
-        let no_proxy = || {
-            Some(NotApplied::NoProxy(match name.gateway() {
-                Some(_) => format!("waiting for a ready pod of Deployment {}/{}", name.namespace, name.workload_name()),
-                None => format!("fleet {name} has no ready proxy"),
-            }))
+        let describe = || match name.gateway() {
+            Some(_) => format!("waiting for a ready pod of Deployment {}/{}", name.namespace, name.workload_name()),
+            None => format!("fleet {name} has no ready proxy"),
         };
+        if self.is_down(name, now_us) {
+            return Some(NotApplied::Down(describe()));
+        }
+        let no_proxy = || Some(NotApplied::NoProxy(describe()));
         let Some(fleet) = self.proxies.fleets.get(name) else { return no_proxy() };
         if let Some(id) = resources.iter().find(|id| fleet.is_quarantined(id)) {
             return Some(NotApplied::NotLive(format!("{} crashed a proxy and is quarantined", display_name(id))));
@@ -250,6 +255,19 @@ impl Report {
         message.extend(lagging.next().map(|_| " and more"));
         message.extend(fleet.is_trying.then(|| format!(": {}", super::WAITS_FOR_TRIAL)));
         Some(NotApplied::Lagging(message))
+    }
+
+    /// Returns for how long an object has been live on all ready proxies of its fleets, at least one in each.
+    pub(crate) fn live_for_ms(&self, object: &ObjectId, desired: &Fleets, now_us: u64) -> Option<u64> {
+        let of_fleet = |requirements: Requirements<'_>| {
+            let ready = requirements.fleet.agents.values().filter(|agent| agent.is_ready());
+            let times = ready.map(|agent| match requirements.not_live_reason(agent, now_us) {
+                Some(_) => None,
+                None => Some(requirements.live_for_ms(agent, now_us).unwrap_or(0)),
+            });
+            times.min().flatten()
+        };
+        self.requirements(object, desired).map(of_fleet).min().flatten()
     }
 
     /// Counts the agents on which an object is live. Returns `None` on a follower.

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use push::grpc::server;
 use status::{AgentState, Expiry, FleetStatus};
-use translate::{ObjectId, Served};
+use translate::{ObjectId, ObjectKind, Served};
 
 use super::{Report, SharedReport, StatusView};
 use crate::telemetry::metrics::{Registry, Series, seconds};
@@ -16,16 +17,29 @@ use crate::telemetry::timeline::Lane;
 const MAX_NAMED_AGENTS: usize = 20;
 /// The maximum number of expiry series on each side of now.
 const MAX_EXPIRY_SERIES: usize = 50;
-/// The maximum number of `object_refused` series.
-const MAX_REFUSED: usize = 200;
-/// Keeps one namespace from hiding the refused objects of others.
-const MAX_REFUSED_PER_NAMESPACE: usize = 10;
+/// The maximum number of series in a metric that names objects.
+const MAX_OBJECTS: usize = 200;
+/// Keeps one namespace from hiding the objects of others.
+const MAX_OBJECTS_PER_NAMESPACE: usize = 10;
 
 type Count = Gauge<u64, AtomicU64>;
 
 pub(crate) fn register(registry: &mut Registry, status: StatusView) {
     let gauges = Gauges::new(registry);
     registry.on_scrape(move || gauges.update(&status));
+}
+
+fn set_objects(series: &Series<Count, 3>, objects: &[ObjectId]) {
+    series.clear();
+    let mut counts = BTreeMap::new();
+    let within_limit = objects.iter().filter(|&object| {
+        let count = counts.entry(&object.key().namespace).or_insert(0);
+        *count += 1;
+        *count <= MAX_OBJECTS_PER_NAMESPACE
+    });
+    for object in within_limit.take(MAX_OBJECTS) {
+        series.of([object.kind().as_str(), &object.key().namespace, &object.key().name]).set(1);
+    }
 }
 
 struct Gauges {
@@ -40,12 +54,17 @@ struct Gauges {
     objects: Series<Count, 1>,
     findings: Series<Count, 1>,
     refused: Series<Count, 3>,
+    without_backend: Series<Count, 3>,
+    routes: Series<Count, 1>,
+    serving: Series<Count, 1>,
+    changes: Series<Counter, 2>,
     paused: Count,
     unconfirmed: Count,
     stalled: Series<Count, 2>,
     last_change: Series<Gauge, 1>,
     certificates: Series<Count, 1>,
     certificate_expiries: Series<Gauge, 2>,
+    namespace_expiries: Series<Gauge, 1>,
 }
 
 impl Gauges {
@@ -64,13 +83,18 @@ impl Gauges {
             member_sets: registry.series("member_sets", ["fleet"], "Member sets in the desired state", new),
             objects: registry.series("objects", ["kind"], "Active objects", new),
             findings: registry.series("findings", ["reason"], "Current findings on objects and files", new),
-            refused: registry.series("object_refused", ["object_kind", "object_namespace", "object_name"], &format!("1 for an object that the controller refuses to serve; at most {MAX_REFUSED_PER_NAMESPACE} per namespace and {MAX_REFUSED} in all"), new),
+            refused: registry.series("object_refused", ["object_kind", "object_namespace", "object_name"], &format!("1 for an object that the controller refuses to serve; at most {MAX_OBJECTS_PER_NAMESPACE} per namespace and {MAX_OBJECTS} in all"), new),
+            without_backend: registry.series("object_without_backend", ["object_kind", "object_namespace", "object_name"], "1 for an object with a backend that does not exist or has no ready endpoint; limited like `object_refused`", new),
+            routes: registry.series("routes", ["fleet"], "Ingresses and Gateway API routes of a fleet", new),
+            serving: registry.series("proxies_serving", ["fleet"], "Proxies that receive traffic: the pod is ready, and `scalwsd` is not known to be down. Leader only", new),
+            changes: registry.series("fleet_changes", ["fleet", "result"], "Publications of configuration or endpoints: `on_time` if they were live on all ready proxies one second after the change was seen, or else `late`. Not counted during a trial of settings. Leader only", Counter::default),
             paused: registry.add("updates_paused", &[], "1 while the mass-deletion guard has paused updates", new()),
             unconfirmed: registry.add("deletions_unconfirmed", &[], "1 while a deleted class or CRD stays in effect until `scalwsctl confirm`", new()),
             stalled: registry.series("rollout_stalled", ["fleet", "reason"], "1 while a fleet serves its last good settings, by reason: `RolledBack` or `SettingInvalid`", new),
             last_change: registry.series("last_change_timestamp_seconds", ["kind"], "Unix time of the latest entry in `scalwsctl history` for a kind of object", Gauge::default),
             certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for \
                  each fleet, by state: `valid`, `expiring`, `expired`", new),
+            namespace_expiries: registry.series("namespace_certificate_expiration_timestamp_seconds", ["object_namespace"], "Unix time at which the first certificate expires that the objects of a namespace are served with", Gauge::default),
             certificate_expiries: registry.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("Unix time at which a served certificate expires, for the {MAX_EXPIRY_SERIES} that expire next and the {MAX_EXPIRY_SERIES} that expired last"), Gauge::default),
         }
     }
@@ -89,10 +113,18 @@ impl Gauges {
         for (reason, count) in findings {
             self.findings.of([reason]).set(count as u64);
         }
-        self.set_refused(&report.read(|report| {
-            let refused = report.objects.drafts.iter().filter(|(_, draft)| draft.served == Served::Refused);
-            refused.map(|(object, _)| object.clone()).collect::<Vec<_>>()
-        }));
+        set_objects(
+            &self.refused,
+            &report.read(|report| {
+                let refused = report.objects.drafts.iter().filter(|(_, draft)| draft.served == Served::Refused);
+                refused.map(|(object, _)| object.clone()).collect::<Vec<_>>()
+            }),
+        );
+        set_objects(
+            &self.without_backend,
+            &report.read(|report| Vec::from_iter(report.objects.without_backend().into_iter().cloned())),
+        );
+        self.update_fleets(report);
         self.paused.set(paused.into());
         self.stalled.clear();
         report.read(|report| {
@@ -128,23 +160,41 @@ impl Gauges {
         }
     }
 
-    fn set_refused(&self, objects: &[ObjectId]) {
-        self.refused.clear();
-        let mut counts = BTreeMap::new();
-        let within_limit = objects.iter().filter(|&object| {
-            let count = counts.entry(&object.key().namespace).or_insert(0);
-            *count += 1;
-            *count <= MAX_REFUSED_PER_NAMESPACE
+    fn update_fleets(&self, shared: &SharedReport) {
+        self.routes.clear();
+        self.serving.clear();
+        self.changes.clear();
+        shared.read(|report| {
+            let mut routes = BTreeMap::new();
+            for (object, draft) in &report.objects.drafts {
+                if object.kind() == ObjectKind::Ingress || object.kind().is_route() {
+                    draft.fleets.iter().for_each(|fleet| *routes.entry(fleet).or_insert(0) += 1);
+                }
+            }
+            for (name, fleet) in &report.proxies.fleets {
+                let label = name.to_string();
+                self.routes.of([&label]).set(routes.get(name).copied().unwrap_or(0));
+                if report.leads() {
+                    self.serving
+                        .of([&label])
+                        .set(fleet.agents.values().filter(|agent| agent.is_serving()).count() as u64);
+                    self.changes.of([&label, "on_time"]).inc_by(fleet.timeliness.on_time);
+                    self.changes.of([&label, "late"]).inc_by(fleet.timeliness.late);
+                }
+            }
         });
-        for object in within_limit.take(MAX_REFUSED) {
-            self.refused.of([object.kind().as_str(), &object.key().namespace, &object.key().name]).set(1);
-        }
     }
 
     fn update_certificates(&self, report: &SharedReport) {
         for state in Expiry::ALL {
             self.certificates.of([state.as_str()]).set(report.read(|report| report.count_certificates(state)) as u64);
         }
+        self.namespace_expiries.clear();
+        report.read(|report| {
+            for (namespace, end) in report.first_expiries() {
+                self.namespace_expiries.of([namespace]).set(end);
+            }
+        });
         self.certificate_expiries.clear();
         for ((fleet, id), end) in report.read(|report| report.nearest_expiries(MAX_EXPIRY_SERIES)) {
             self.certificate_expiries.of([&fleet.to_string(), id.name.as_str()]).set(end);
@@ -205,10 +255,10 @@ mod tests {
         };
         let objects: Vec<_> = (0..500).map(|name| object(0, name)).chain((1..500).map(|ns| object(ns, 0))).collect();
         let mut registry = Registry::default();
-        Gauges::new(&mut registry).set_refused(&objects);
+        set_objects(&Gauges::new(&mut registry).refused, &objects);
         let text = registry.text();
-        assert_eq!(text.matches("object_refused{").count(), MAX_REFUSED);
-        assert_eq!(text.matches(r#""ns-0""#).count(), MAX_REFUSED_PER_NAMESPACE);
+        assert_eq!(text.matches("object_refused{").count(), MAX_OBJECTS);
+        assert_eq!(text.matches(r#""ns-0""#).count(), MAX_OBJECTS_PER_NAMESPACE);
     }
 
     #[test]

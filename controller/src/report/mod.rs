@@ -5,7 +5,8 @@
 //! moment.
 //! [`StatusView`] is the handle for readers. `rejections` records why a push was rejected, `health` rates agents and
 //! `liveness` rates objects. `gateway_status` turns that into the conditions of the Gateway API. `history` lists the
-//! latest changes, and `rollouts` has the state of new fleet settings.
+//! latest changes, and `rollouts` has the state of new fleet settings. `readiness` has the conditions for GitOps tools,
+//! and `timeliness` counts the changes that were not live within a second.
 
 pub(crate) mod acme;
 mod agent_events;
@@ -24,6 +25,7 @@ mod objects;
 pub(crate) mod provisioning;
 mod proxies;
 mod proxy_fleets;
+pub(crate) mod readiness;
 mod rejections;
 mod resource_users;
 mod rollouts;
@@ -31,6 +33,7 @@ mod root_history;
 mod search;
 mod shared;
 pub(crate) mod status_targets;
+mod timeliness;
 mod tracked;
 mod unclaimed;
 mod version_times;
@@ -87,6 +90,8 @@ pub struct Report {
     ca_bundles: Tracked<CaBundleStatus>,
     rollouts: Tracked<BTreeMap<FleetName, status::Rollout>>,
     history: history::History,
+    /// The ProxyFleets whose new version is being published.
+    changed_fleets: Vec<ObjectId>,
     leading_since_us: u64,
     /// This replica's role, or `None` without leader election.
     role: Tracked<Option<Role>>,
@@ -198,9 +203,12 @@ impl Report {
     pub fn translated(&mut self, delta: &Delta) -> Vec<ObjectId> {
         let is_leader = self.leads();
         let objects = self.objects.edit_if(self.objects.has_unpublished() || !delta.is_empty());
-        objects.publish_generations();
+        self.changed_fleets = objects.publish_generations();
         for (backend, members) in &delta.backends {
             objects.set_backend(backend, members.as_ref());
+            if objects.empty_backends.contains(backend) {
+                objects.users.of_backend(backend).for_each(|user| self.status_targets.edit().mark_dirty(user));
+            }
         }
         let is_few = delta.drafts.len() <= object_log::MAX_LOGGED_OBJECTS;
         let mut redrafted = Vec::new();
@@ -210,6 +218,9 @@ impl Report {
             self.acme.edit().redrafted(object, old.as_deref(), draft.as_deref());
             if object.kind() == ObjectKind::Gateway {
                 self.provisioning.edit().redrafted(object.key(), draft.as_deref());
+            }
+            if old.is_some() != draft.is_some() && old.iter().chain(draft).any(|it| gateway_status::is_affected(it)) {
+                self.status_targets.edit().mark_policies_dirty(&object.key().namespace);
             }
             if let Some(old) = &old {
                 self.proxies.edit_silently().forget_draft(object, &old.fleets);
@@ -232,6 +243,11 @@ impl Report {
     pub fn redrafted(&mut self, delta: &Delta, objects: Vec<ObjectId>) {
         // `translated` has announced the change.
         let fleets = &mut self.proxies.edit_silently().fleets;
+        for object in std::mem::take(&mut self.changed_fleets) {
+            if let Some(fleet) = fleets.get_mut(&FleetName::new(&object.key().namespace, &object.key().name)) {
+                fleet.settings_version = fleet.version;
+            }
+        }
         for (object, draft) in &delta.drafts {
             for name in draft.iter().flat_map(|draft| &draft.fleets) {
                 if let Some(fleet) = fleets.get_mut(name) {

@@ -8,10 +8,11 @@ use manifests::FileFinding;
 use translate::collections::Table;
 use translate::{
     BackendRef, Change, ClusterState, Draft, FleetName, GatewayStatus, Members, Object, ObjectId, ObjectKind, Served,
+    reasons,
 };
 
 use super::object_log;
-use super::resource_users::ResourceUsers;
+use super::resource_users::{self, ResourceUsers};
 use crate::deletion_guard::ObjectCounts;
 
 /// The part of the report that the pipeline writes.
@@ -92,6 +93,32 @@ impl ObjectReport {
         &self.object_counts
     }
 
+    /// Returns the number of a backend's ready endpoints, unless it has a DNS name instead.
+    pub(crate) fn endpoint_count(&self, backend: &BackendRef) -> Option<usize> {
+        self.backends.get(backend).map(|members| members.len())
+    }
+
+    /// Returns the backends of an object that have no ready endpoint.
+    pub(super) fn empty_backends_of(&self, object: &ObjectId) -> BTreeSet<BackendRef> {
+        let Some(draft) = self.drafts.get(object) else { return BTreeSet::new() };
+        if self.empty_backends.is_empty() {
+            return BTreeSet::new();
+        }
+        let mut backends = resource_users::backends(&draft.resources);
+        backends.retain(|backend| self.empty_backends.contains(backend));
+        backends
+    }
+
+    /// Returns the objects with a backend that does not exist or has no ready endpoint.
+    pub(super) fn without_backend(&self) -> BTreeSet<&ObjectId> {
+        let is_missing = |draft: &Arc<Draft>| {
+            draft.findings.iter().any(|it| [reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_FOUND].contains(&it.reason))
+                || draft.nested_conditions().iter().any(|it| it.reason == "BackendNotFound")
+        };
+        let missing = self.warned.iter().filter(|object| self.drafts.get(object).is_some_and(is_missing));
+        missing.chain(self.empty_backends.iter().flat_map(|backend| self.users.of_backend(backend))).collect()
+    }
+
     /// Counts the current findings by reason.
     pub fn findings_by_reason(&self) -> BTreeMap<&'static str, usize> {
         let of_objects = self.drafts.values().flat_map(|draft| draft.findings.iter().map(|f| f.reason));
@@ -152,13 +179,18 @@ impl ObjectReport {
         !self.unpublished.is_empty()
     }
 
-    /// Records that the drafts now describe the generations that were applied.
-    pub(super) fn publish_generations(&mut self) {
+    /// Records that the drafts now describe the generations that were applied. Returns the ProxyFleets among them.
+    pub(super) fn publish_generations(&mut self) -> Vec<ObjectId> {
+        let mut fleets = Vec::new();
         for (object, generation) in std::mem::take(&mut self.unpublished) {
             if let Some(known) = self.active.get_mut(&object) {
                 *known = generation;
             }
+            if object.kind() == ObjectKind::ProxyFleet {
+                fleets.push(object);
+            }
         }
+        fleets
     }
 
     /// Replaces or removes a draft, and returns the previous one.

@@ -61,6 +61,11 @@ pub struct FleetReport {
     /// Whether new settings are being tried, so that only the canaries get changes.
     pub(super) is_trying: bool,
     pub(super) samples: Vec<agents::AgentSample>,
+    /// The first version that includes the current spec of the ProxyFleet.
+    pub(super) settings_version: push::Version,
+    /// Whether no proxy served traffic at the last health check.
+    pub(super) was_down: bool,
+    pub(super) timeliness: super::timeliness::Timeliness,
 }
 
 impl FleetReport {

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use status::{AgentState, Rollout, RolloutState};
-use translate::FleetName;
 use translate::objects::{FleetCondition, ProxyFleetStatus, StuckAgent};
+use translate::{Condition, FleetName};
 
 use super::health::rounded_seconds;
-use super::{Agent, CaBundleStatus, FleetReport, Report};
+use super::{Agent, CaBundleStatus, FleetReport, Report, readiness};
 
 /// The maximum length of `status.stuckAgents`.
 const MAX_NAMED_AGENTS: usize = 20;
@@ -46,11 +46,9 @@ impl Report {
                 Ok(()) => condition("CABundlePublished", true, "Published", "the CA bundle ConfigMap is up to date"),
                 Err(why) => condition("CABundlePublished", false, "NotPublished", why),
             });
-            // The names are those of kstatus, which GitOps tools understand.
             let rollout = self.rollout(&name).filter(|rollout| rollout.state != RolloutState::Complete);
-            let of_rollout = rollout.map(|Rollout { state, message }| {
-                condition(if state.is_stalled() { "Stalled" } else { "Reconciling" }, true, state.reason(), message)
-            });
+            let readiness = self.fleet_readiness(&name, &draft.conditions, rollout);
+            let readiness = readiness.iter().map(|c| condition(c.kind, c.status, c.reason, &c.message));
             let live = match agent_summary.stuck_agents.first() {
                 _ if let Some(Rollout { state, message }) = rollout => {
                     condition("Live", false, state.reason(), message)
@@ -61,10 +59,37 @@ impl Report {
                 }
                 None => condition("Live", true, "AgentsCurrent", "all proxies serve the current configuration"),
             };
-            let conditions = of_draft.chain(of_bundle).chain([live]).chain(of_rollout).collect();
+            let conditions = of_draft.chain(of_bundle).chain([live]).chain(readiness).collect();
             Some((name, ProxyFleetStatus { observed_generation, conditions, ..agent_summary }))
         });
         statuses.collect()
+    }
+
+    /// A fleet is ready once all proxies that receive traffic have its spec. Unlike for `Live`, neither a tenant's
+    /// resource that is not live nor a later change can hold that up.
+    fn fleet_readiness(&self, name: &FleetName, own: &[Condition], rollout: Option<&Rollout>) -> Vec<Condition> {
+        if let Some(Condition { kind, reason, message, .. }) = own.iter().find(|condition| !condition.status) {
+            return if *kind == "Accepted" {
+                readiness::stalled(reason, message)
+            } else {
+                readiness::reconciling(reason, message)
+            };
+        }
+        if let Some(Rollout { state, message }) = rollout {
+            let conditions = if state.is_stalled() { readiness::stalled } else { readiness::reconciling };
+            return conditions(state.reason(), message);
+        }
+        let Some(fleet) = self.proxies.fleets.get(name).filter(|fleet| fleet.agents.values().any(Agent::is_serving))
+        else {
+            return readiness::reconciling("NoAgents", "the fleet has no ready proxy");
+        };
+        let is_behind = |agent: &Agent| agent.is_ready() && agent.applied < Some(fleet.settings_version);
+        match fleet.agents.iter().find(|(_, agent)| is_behind(agent)) {
+            Some((agent, _)) => {
+                readiness::reconciling("Applying", &format!("{agent} has not acknowledged this generation"))
+            }
+            None => readiness::ready("all ready proxies serve this generation"),
+        }
     }
 }
 

@@ -1,10 +1,21 @@
-//! Finds the objects whose drafts list a resource.
+//! Finds the objects whose drafts list a resource, or any pool of a backend.
 
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 
-use config::ResourceId;
+use config::{Kind, PoolName, ResourceId};
 use translate::collections::{SmallSet, Table};
-use translate::{Draft, FleetName, ObjectId};
+use translate::{BackendRef, Draft, FleetName, ObjectId};
+
+/// Returns the pools among some resources.
+pub(super) fn pools<'a>(resources: impl Iterator<Item = &'a ResourceId>) -> impl Iterator<Item = PoolName> {
+    resources.filter(|id| id.kind == Kind::Pool).filter_map(|id| PoolName::from_name(&id.name).ok())
+}
+
+/// Returns the Service ports behind the pools of a draft.
+pub(super) fn backends(resources: &[(FleetName, ResourceId)]) -> BTreeSet<BackendRef> {
+    pools(resources.iter().map(|(_, id)| id)).map(|pool| BackendRef::from(&pool)).collect()
+}
 
 /// The objects that use each resource.
 ///
@@ -33,6 +44,17 @@ impl ResourceUsers {
         for (fleet, resource) in new {
             self.users.or_default(&self.key(fleet, resource)).insert(object.clone(), ());
         }
+        for backend in backends(old) {
+            self.users.remove_nested(&self.hasher.hash_one(backend), object);
+        }
+        for backend in backends(new) {
+            self.users.or_default(&self.hasher.hash_one(backend)).insert(object.clone(), ());
+        }
+    }
+
+    /// Returns the objects that use a backend in any fleet, sorted.
+    pub(super) fn of_backend<'a>(&'a self, backend: &BackendRef) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
+        self.users.get(&self.hasher.hash_one(backend)).into_iter().flat_map(SmallSet::keys)
     }
 
     /// Returns the objects that use a resource, sorted.

@@ -49,6 +49,7 @@ impl Report {
         self.status_targets.edit().mark_dirty(&object);
         if let Some(fleet) = self.fleet_mut(name) {
             fleet.is_trying = rollout.state == RolloutState::Trying;
+            fleet.settings_version = fleet.version;
         }
         if rollout == Rollout::default() {
             self.rollouts.edit().remove(name);

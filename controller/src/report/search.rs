@@ -55,10 +55,10 @@ impl StatusView {
         SearchResults { total: found.len(), results: results.collect() }
     }
 
-    /// Returns the objects that `missing` most likely stands for, in any namespace and of any kind.
-    pub(crate) fn similar(&self, missing: &ObjectId) -> Vec<String> {
+    /// Returns the objects that `missing` most likely stands for, of any kind, in one namespace or in all.
+    pub(crate) fn similar(&self, missing: &ObjectId, namespace: Option<&str>) -> Vec<String> {
         let wanted = missing.key();
-        let rated = self.objects(|_, object| {
+        let rated = self.objects_in(namespace, |_, object| {
             let key = object.key();
             let is_part = wanted.name.len() >= 3 && key.name.contains(&*wanted.name);
             let edits = spelling::distance(&wanted.name, &key.name).or(is_part.then_some(3))?;
@@ -72,7 +72,7 @@ impl StatusView {
 
 impl Report {
     /// Returns the hosts that an object names, even if it is not served, and its aliases or those of its listeners.
-    fn hosts_of(&self, id: &ObjectId) -> BTreeSet<String> {
+    pub(crate) fn hosts_of(&self, id: &ObjectId) -> BTreeSet<String> {
         let mut hosts = BTreeSet::new();
         match self.objects.sources.get(id).map(|object| &**object) {
             Some(Object::Ingress(ingress)) => {

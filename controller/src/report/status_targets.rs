@@ -83,6 +83,26 @@ impl StatusTargets {
         self.dirty.iter_mut().for_each(|(queue, dirty)| dirty.mark_kinds(*queue, &which));
     }
 
+    /// Marks the Gateways and ListenerSets that a fleet may serve.
+    pub(super) fn mark_gateways_dirty(&mut self, fleet: &FleetName) {
+        match fleet.gateway() {
+            Some(gateway) => self.mark_dirty(&ObjectId::new(ObjectKind::Gateway, gateway)),
+            None => self.mark_kinds_dirty(|kind| kind == ObjectKind::Gateway),
+        }
+        self.mark_kinds_dirty(|kind| kind == ObjectKind::ListenerSet);
+    }
+
+    /// Marks the RoutePolicies of a namespace.
+    pub(super) fn mark_policies_dirty(&mut self, namespace: &str) {
+        let first = ObjectId::new(ObjectKind::RoutePolicy, NamespacedName::new(namespace, ""));
+        let objects = self.all.range(first..).map(|(object, _)| object);
+        let policies =
+            objects.take_while(|it| it.kind() == ObjectKind::RoutePolicy && *it.key().namespace == *namespace);
+        for policy in policies.cloned().collect::<Vec<_>>() {
+            self.mark_dirty(&policy);
+        }
+    }
+
     /// Records that a new version of an object is about to be published.
     pub(crate) fn changes(&mut self, object: &ObjectId) {
         if let Some(target) = self.all.get_mut(object) {

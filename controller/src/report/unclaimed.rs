@@ -11,8 +11,9 @@ use super::Report;
 const MAX_REFUSED_ROUTES: usize = 20;
 
 impl Report {
-    /// Returns the first routes that are served nowhere although their hostnames admit a lowercase name.
-    pub(crate) fn refused_routes(&self, name: &str) -> Vec<String> {
+    /// Returns the first routes that are served nowhere although their hostnames admit a lowercase name, in one
+    /// namespace or in all.
+    pub(crate) fn refused_routes(&self, name: &str, namespace: Option<&str>) -> Vec<String> {
         let admits = |id: &&ObjectId| match self.objects.sources.get(id).map(|object| &**object) {
             Some(Object::Gateway(object)) => object.hostnames().is_some_and(|all| status::hostnames_admit(all, name)),
             _ => false,
@@ -22,6 +23,7 @@ impl Report {
         self.objects
             .warned
             .iter()
+            .filter(|id| namespace.is_none_or(|namespace| *id.key().namespace == *namespace))
             .filter(is_refused)
             .filter(admits)
             .take(MAX_REFUSED_ROUTES)

@@ -1,11 +1,12 @@
 //! Reads the status of all objects in chunks, releasing the report lock in between so that publishing is not blocked.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use status::{BackendStatus, Document, ObjectStatus, Overview};
-use translate::ObjectId;
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::{Report, SharedReport};
 use crate::fleets::Fleets;
@@ -24,13 +25,37 @@ pub struct StatusView {
 
 impl StatusView {
     /// Maps every object that has a status, in order. The result is not a consistent snapshot.
-    pub(crate) fn objects<T>(&self, mut map: impl FnMut(&Report, &ObjectId) -> T) -> impl Iterator<Item = T> {
-        let mut after = None;
+    pub(crate) fn objects<T>(&self, map: impl FnMut(&Report, &ObjectId) -> T) -> impl Iterator<Item = T> {
+        self.objects_in(None, map)
+    }
+
+    /// Like [`StatusView::objects`]. With a namespace, the cost does not depend on the size of the others.
+    pub(crate) fn objects_in<T>(
+        &self,
+        namespace: Option<&str>,
+        mut map: impl FnMut(&Report, &ObjectId) -> T,
+    ) -> impl Iterator<Item = T> {
+        // Objects are sorted by kind first, so a namespace has one range for each kind.
+        let mut starts: VecDeque<Option<ObjectId>> = match namespace {
+            Some(namespace) => {
+                ObjectKind::ALL.map(|kind| Some(ObjectId::new(kind, NamespacedName::new(namespace, "")))).into()
+            }
+            None => [None].into(),
+        };
+        let is_limited = namespace.is_some();
         let parts = std::iter::from_fn(move || {
+            let after = starts.pop_front()?;
             self.report.read(|report| {
                 let agents: usize = report.proxies().fleets().values().map(|fleet| fleet.agents.len()).sum();
-                let part = report.objects_after(after.as_ref(), (MAX_PAIRS / agents.max(1)).clamp(1, CHUNK));
-                after = Some(part.last()?.clone());
+                let mut part = report.objects_after(after.as_ref(), (MAX_PAIRS / agents.max(1)).clamp(1, CHUNK));
+                if is_limited && let Some(after) = &after {
+                    part.retain(|object| {
+                        object.kind() == after.kind() && object.key().namespace == after.key().namespace
+                    });
+                }
+                if let Some(last) = part.last() {
+                    starts.push_front(Some(last.clone()));
+                }
                 Some(part.iter().map(|object| map(report, object)).collect::<Vec<_>>())
             })
         });

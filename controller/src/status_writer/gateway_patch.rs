@@ -5,13 +5,14 @@ use std::net::IpAddr;
 
 use gateway_types::{GROUP, ParentReference};
 use serde_json::{Value, json};
-use translate::{Condition, GatewayStatus, ObjectKind};
+use translate::{Condition, GatewayStatus, ObjectKind, POLICY_AFFECTED};
 
 use super::patch::merged;
-use crate::report::gateway_status::{APPLIED, CompleteStatus, list};
+use crate::report::gateway_status::{APPLIED, CompleteStatus, LIVE, list};
+use crate::report::readiness::TRANSIENT;
 
 /// The condition types that this controller writes, and so removes when they no longer apply.
-const OWN_TYPES: [&str; 9] = [
+const OWN_TYPES: [&str; 13] = [
     "Accepted",
     "Programmed",
     "ResolvedRefs",
@@ -21,6 +22,10 @@ const OWN_TYPES: [&str; 9] = [
     "InsecureFrontendValidationMode",
     "SupportedVersion",
     APPLIED,
+    LIVE,
+    POLICY_AFFECTED,
+    TRANSIENT[0],
+    TRANSIENT[1],
 ];
 /// The CRDs allow 32,768 bytes, but 64 listeners with such messages would exceed the size limit of an object.
 const MESSAGE_BYTES: usize = 4_096;
@@ -56,7 +61,10 @@ impl GatewayPatch<'_> {
                 self.whole(status)
             }
             (ObjectKind::RoutePolicy, Some(status)) => {
-                json!({ "conditions": self.conditions(self.current, &status.conditions, status.generation) })
+                let mut patch = self.shared(&ANCESTORS, Some(status));
+                patch["conditions"] = self.conditions(self.current, &status.conditions, status.generation).into();
+                patch["observedGeneration"] = status.generation.into();
+                patch
             }
             // The controllerName of a class is immutable, and a RoutePolicy belongs to no class.
             (ObjectKind::GatewayClass | ObjectKind::RoutePolicy, None) => return None,

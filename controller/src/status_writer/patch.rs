@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use translate::objects::ProxyFleetStatus;
 
 use crate::report::gateway_status::list;
+use crate::report::readiness::TRANSIENT;
 
 /// The ProxyFleet condition that must be removed when not reported, because it depends on `--ca-configmap`.
 const OPTIONAL: &str = "CABundlePublished";
@@ -68,8 +69,10 @@ pub(super) fn merged(current: &Value, ours: impl IntoIterator<Item = Value>, now
 pub(super) fn proxy_fleet(current: &Value, wanted: &ProxyFleetStatus, now: &str) -> Option<Value> {
     let mut patch = serde_json::to_value(wanted).ok()?;
     let mut conditions = merged(&current["conditions"], list(&patch["conditions"]).to_vec(), now);
-    if wanted.conditions.iter().all(|condition| condition.kind != OPTIONAL) {
-        conditions.retain(|condition| condition["type"] != OPTIONAL);
+    for kind in TRANSIENT.into_iter().chain([OPTIONAL]) {
+        if wanted.conditions.iter().all(|condition| condition.kind != kind) {
+            conditions.retain(|condition| condition["type"] != kind);
+        }
     }
     patch["conditions"] = conditions.into();
     // Compare typed values: the API server returns 0.0 as 0.
@@ -105,7 +108,14 @@ mod tests {
     #[test]
     fn patches_keep_transition_times_and_foreign_conditions() {
         let old = |kind, status| json!({ "type": kind, "status": status, "reason": "", "lastTransitionTime": "then" });
-        let current = [old("Accepted", "True"), old("Audited", "True"), old("Live", "False"), old(OPTIONAL, "False")];
+        let current = [
+            old("Accepted", "True"),
+            old("Audited", "True"),
+            old("Live", "False"),
+            old(OPTIONAL, "False"),
+            old("Stalled", "True"),
+            old("Reconciling", "True"),
+        ];
         let new = |kind: &str| FleetCondition { kind: kind.into(), status: "True".into(), ..FleetCondition::default() };
         let conditions = ["Accepted", "Live", "Consented"].map(new).to_vec();
         let wanted = ProxyFleetStatus { conditions, ..ProxyFleetStatus::default() };

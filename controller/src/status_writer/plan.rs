@@ -14,8 +14,8 @@ use super::gateway_patch::GatewayPatch;
 use super::patch::{self, Ownership};
 use super::queue::{Action, Key, Part, SECOND};
 use crate::fleets::Fleets;
-use crate::report::events::{LIVE, PARTLY_LIVE};
-use crate::report::gateway_status::{APPLIED, StatusContext};
+use crate::report::events::{LIVE, NO_ENDPOINTS, PARTLY_LIVE};
+use crate::report::gateway_status::{self, APPLIED, StatusContext};
 use crate::report::status_targets::StatusTarget;
 use crate::report::{Report, WAITS_FOR_TRIAL};
 use crate::source::cluster::{Stored, Version};
@@ -25,6 +25,8 @@ use crate::source::cluster::{Stored, Version};
 const LIVE_EVENT_WINDOW_S: i64 = 30 * 60;
 /// How long to wait for lagging proxies before naming them in `PartlyLive` or `scalws.io/Applied`.
 const PARTLY_LIVE_AFTER_US: u64 = 10 * SECOND;
+/// How long a backend may be without endpoints before that is an Event. The pods of a new Service need time to start.
+const NO_ENDPOINTS_AFTER_US: u64 = 30 * SECOND;
 /// The longest trial of a fleet's settings, in seconds.
 const TRIAL_WINDOW_S: i64 = 15;
 /// The number of Event IDs kept per object; more than the number of reasons.
@@ -184,7 +186,9 @@ impl Plan {
                 let Snapshot { desired, now_us, controller, .. } = *snapshot;
                 let context = StatusContext { desired, now_us, written: &current, names_laggards };
                 let status = report.gateway_status(object, &context);
-                if status.as_ref().is_some_and(|it| it.is_waiting) && (is_awaited || stored.status.contains(APPLIED)) {
+                let can_change =
+                    is_awaited || stored.status.contains(APPLIED) || !stored.status.contains(gateway_status::LIVE);
+                if status.as_ref().is_some_and(|it| it.is_waiting) && can_change {
                     otherwise = Action::Later;
                 }
                 GatewayPatch { current: &current, controller, now: &now }.to(object.kind(), status.as_ref())
@@ -218,13 +222,17 @@ impl Plan {
                 && !self.written_events.get(object).is_some_and(|written_events| written_events.contains(&id))
         };
         let write = |event| Action::Write(Write::Event(Arc::clone(stored), event));
-        if let Some(event) = event::merged(report.events(object)).into_iter().find(is_new) {
-            return write(event);
+        let mut otherwise = Action::Nothing;
+        for event in event::merged(report.events(object)).into_iter().filter(is_new) {
+            if event.reason != NO_ENDPOINTS || snapshot.awaited_us >= NO_ENDPOINTS_AFTER_US {
+                return write(event);
+            }
+            otherwise = Action::Later;
         }
         let note = |reason: &str, message| Event { kind: EventType::Normal, reason: reason.to_owned(), message };
         let is_recent = snapshot.is_recent(stored) && is_new(&note(LIVE, String::new()));
         if is_fleet || object.kind().is_policy() || !(is_recent && report.is_fully_served(object)) {
-            return Action::Nothing;
+            return otherwise;
         }
         let liveness = report.liveness(object, snapshot.desired, snapshot.now_us).filter(|liveness| liveness.live > 0);
         let Some(status::Liveness { live, of, lagging, .. }) = liveness else { return Action::Later };

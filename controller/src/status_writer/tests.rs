@@ -213,14 +213,15 @@ async fn live_events_need_all_proxies_and_a_recent_change() {
             }
         })
     };
-    assert_eq!(next(0, 60 * SECOND), "Later", "without a proxy");
+    assert_eq!(next(0, 29 * SECOND), "Later", "without a proxy");
+    assert!(next(0, 30 * SECOND).starts_with("NoEndpoints: Service scalws/default:80"));
     fixture.applies("a", Vec::new());
     fixture.publisher.report.record(&fleet(), "b", AgentEvent::Welcomed { session: 1 });
     assert_eq!(next(0, SECOND), "Later");
     assert_eq!(next(0, 10 * SECOND), "PartlyLive: generation 1 is live on 1 of 2 proxies; not on b");
     fixture.applies("b", Vec::new());
     assert_eq!(next(0, 0), "Live: generation 1 is live on 2 of 2 proxies");
-    assert_eq!(next(3_600, 0), "Nothing");
+    assert_eq!(next(3_600, 0), "Later", "only for the missing endpoints");
 }
 
 #[tokio::test]

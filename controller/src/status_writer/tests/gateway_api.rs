@@ -155,7 +155,7 @@ async fn programmed_needs_a_proxy_and_an_address() {
 }
 
 #[tokio::test]
-async fn a_rejection_appears_only_on_its_route_and_a_healthy_route_costs_one_write() {
+async fn a_rejection_appears_only_on_its_route_and_a_healthy_route_costs_one_more_write_once_it_is_live() {
     let fixture = Fixture::with([gateway(&["one"]), route("bad", &["gate"]), route("good", &["gate"])], []).await;
     let parent = |name| fixture.status("HTTPRoute", name)["parents"][0].clone();
     until("both are accepted", || ["bad", "good"].map(|it| summary(&parent(it), "Accepted")) == ["True Accepted 1"; 2])
@@ -176,7 +176,8 @@ async fn a_rejection_appears_only_on_its_route_and_a_healthy_route_costs_one_wri
     fixture.until_programmed("True Programmed 1", "").await;
     fixture.applies("b", Vec::new());
     until("the condition is removed", || condition(&parent("bad"), APPLIED).is_null()).await;
-    assert_eq!(fixture.count(Verb::Patch, &resource("HTTPRoute")), 1 + 3);
+    assert_eq!(["bad", "good"].map(|it| summary(&parent(it), "scalws.io/Live")), ["True Live 1"; 2]);
+    assert_eq!(fixture.count(Verb::Patch, &resource("HTTPRoute")), 2 + 3);
 }
 
 #[tokio::test]

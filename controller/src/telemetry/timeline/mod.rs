@@ -167,6 +167,11 @@ pub struct BatchTimer<'a> {
 }
 
 impl BatchTimer<'_> {
+    /// Returns the microseconds since the batch was seen.
+    pub(crate) fn age_us(&self) -> u64 {
+        self.timeline.clock.now_us().saturating_sub(self.origin.seen_us)
+    }
+
     /// Records that a lane advanced to `position`. The fleet must still be locked, so that no push overtakes this call.
     pub(crate) fn published(&mut self, name: &FleetName, position: Position) {
         let Some(fleet) = self.timeline.fleet(name) else { return };

@@ -1,0 +1,78 @@
+//! Counts the changes of a fleet that were, or were not, live on all ready proxies within one second.
+
+use std::collections::VecDeque;
+
+use push::Version;
+
+/// The objective, from the moment at which the controller sees a change.
+const OBJECTIVE_US: u64 = 1_000_000;
+
+/// A publication of configuration or endpoints.
+#[derive(Clone, Copy, Debug)]
+struct Change {
+    version: Version,
+    member_version: u64,
+    due_us: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Timeliness {
+    /// At most those of one second.
+    pending: VecDeque<Change>,
+    pub(super) on_time: u64,
+    pub(super) late: u64,
+}
+
+impl Timeliness {
+    /// Starts to time a publication, whose change the controller saw at `seen_us`.
+    pub(super) fn start(&mut self, version: Version, member_version: u64, seen_us: u64) {
+        self.pending.push_back(Change { version, member_version, due_us: seen_us + OBJECTIVE_US });
+    }
+
+    /// Counts the changes that are live or overdue, given the version and member version of each ready proxy. Without
+    /// any, the pending changes do not count. A change that becomes live between two calls counts at the second, so
+    /// none is taken for faster than it was.
+    pub(super) fn check(&mut self, applied: impl Iterator<Item = (Version, u64)>, now_us: u64) {
+        if self.pending.is_empty() {
+            return;
+        }
+        let Some((version, member_version)) = applied.reduce(|a, b| (a.0.min(b.0), a.1.min(b.1))) else {
+            return self.pending.clear();
+        };
+        self.pending.retain(|change| {
+            if now_us > change.due_us {
+                self.late += 1;
+            } else if change.version <= version && change.member_version <= member_version {
+                self.on_time += 1;
+            } else {
+                return true;
+            }
+            false
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the counts for a change at time 0 that each proxy applies at its time.
+    fn counts(applied_us: &[u64]) -> (u64, u64) {
+        let version = Version { epoch: 1, generation: 2 };
+        let mut timeliness = Timeliness::default();
+        timeliness.start(version, 0, 0);
+        for now_us in [250_000, 750_000, 1_250_000, 2_000_000] {
+            let applied = applied_us.iter().map(|&at| if at <= now_us { version } else { Version::default() });
+            timeliness.check(applied.map(|version| (version, 0)), now_us);
+        }
+        (timeliness.on_time, timeliness.late)
+    }
+
+    #[test]
+    fn a_change_counts_once_and_the_slowest_ready_proxy_decides() {
+        assert_eq!(counts(&[0, 500_000]), (1, 0));
+        assert_eq!(counts(&[0, 1_100_000]), (0, 1));
+        assert_eq!(counts(&[u64::MAX, 0]), (0, 1), "a change that never arrives is late");
+        assert_eq!(counts(&[]), (0, 0));
+    }
+}
