@@ -45,6 +45,10 @@ pub struct Args {
     /// Serve a read-only status page at --status-listen.
     #[arg(long, requires = "status_listen")]
     pub status_page: bool,
+    /// Serve the tenant API over HTTPS on this address. A caller presents a ServiceAccount token for the audience
+    /// scalws.io/status, and sees only its namespace. Requires --source cluster.
+    #[arg(long, value_name = "IP:PORT")]
+    pub tenant_listen: Option<SocketAddr>,
     /// The port that proxies serve HTTP on.
     #[arg(long, value_name = "PORT", default_value_t = 80, value_parser = clap::value_parser!(u16).range(1..))]
     pub http: u16,

@@ -1,4 +1,4 @@
-//! Restricts requests by the listener they arrive on; all listeners are unauthenticated.
+//! Restricts requests by the listener they arrive on; these listeners are unauthenticated.
 
 use std::net::IpAddr;
 

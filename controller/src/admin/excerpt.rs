@@ -11,39 +11,78 @@ use status::Excerpt;
 use translate::FleetName;
 
 use super::redact::redact;
+use super::restrict;
 use crate::fleets::convert;
 use crate::report::StatusView;
 
+/// How much configuration one request of a tenant may read, in bytes.
+const TENANT_BYTES_MAX: usize = 4 << 20;
+
+/// Why there is no excerpt.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Incomplete {
+    /// The host changed while it was being read.
+    Changed,
+    /// It exceeds [`TENANT_BYTES_MAX`].
+    TooLarge,
+}
+
 impl StatusView {
-    /// Returns each fleet's excerpt for a lowercase host name, or `None` if it changed while being read.
-    pub(crate) fn excerpts(&self, name: &str) -> Option<Vec<Excerpt>> {
+    /// Returns each fleet's excerpt for a lowercase host name. With a `tenant`, the excerpts have only the fleets,
+    /// routes and policies of that namespace.
+    pub(super) fn excerpts(&self, name: &str, tenant: Option<&str>) -> Result<Vec<Excerpt>, Incomplete> {
         let domains = covering(name);
-        let refused = self.report.read(|report| report.refused_routes(name));
-        let with_refused = |excerpt| Excerpt { refused_routes: refused.clone(), ..excerpt };
-        self.fleets.all().iter().map(|(name, fleet)| self.excerpt(name, fleet, &domains).map(with_refused)).collect()
+        let refused = self.report.read(|report| report.refused_routes(name, tenant));
+        let mut budget = if tenant.is_some() { TENANT_BYTES_MAX } else { usize::MAX };
+        let mut excerpts = Vec::new();
+        for (name, fleet) in self.fleets.all() {
+            if let Some(excerpt) = self.excerpt(&name, &fleet, &domains, tenant, &mut budget)? {
+                excerpts.push(Excerpt { refused_routes: refused.clone(), ..excerpt });
+            }
+        }
+        Ok(excerpts)
     }
 
-    fn excerpt(&self, name: &FleetName, fleet: &SharedFleet, domains: &[Domain]) -> Option<Excerpt> {
+    /// Returns `None` if the tenant has nothing on the host in this fleet.
+    fn excerpt(
+        &self,
+        name: &FleetName,
+        fleet: &SharedFleet,
+        domains: &[Domain],
+        tenant: Option<&str>,
+        budget: &mut usize,
+    ) -> Result<Option<Excerpt>, Incomplete> {
         let begun = fleet.with(|fleet| fleet.version());
         let mut excerpt = Excerpt { fleet: name.to_string(), ..Excerpt::default() };
-        let mut seen = self.roots(name, fleet, domains);
+        let mut seen = self.roots(name, fleet, domains, tenant);
+        if tenant.is_some() && seen.iter().all(|id| id.kind == Kind::Listener) {
+            return Ok(None);
+        }
         let mut waiting: Vec<_> = seen.iter().map(|id| (id.clone(), false)).collect();
         let mut newest = 1;
         while let Some((id, is_named)) = waiting.pop() {
             let key = convert::key(&id);
             let bytes =
                 match fleet.with(|fleet| (fleet.body(&key).cloned().zip(fleet.generation_of(&key)), fleet.version())) {
-                    (Some((_, generation)), _) if generation > begun.generation => return None,
-                    (None, now) if is_named && now != begun => return None,
+                    (Some((_, generation)), _) if generation > begun.generation => return Err(Incomplete::Changed),
+                    (None, now) if is_named && now != begun => return Err(Incomplete::Changed),
                     (None, _) => continue,
                     (Some((bytes, generation)), _) => {
                         newest = newest.max(generation);
                         bytes
                     }
                 };
-            let Ok(loaded) = config::load(id, &bytes) else { continue };
+            *budget = budget.checked_sub(bytes.len()).ok_or(Incomplete::TooLarge)?;
+            let Ok(mut loaded) = config::load(id, &bytes) else { continue };
+            if let Some(tenant) = tenant {
+                restrict::resource(&mut loaded, tenant);
+            }
             if let State::Live(body) = &loaded.state {
-                waiting.extend(body.references().into_iter().filter(|id| seen.insert(id.clone())).map(|id| (id, true)));
+                for id in body.references().into_iter().filter(|id| !restrict::is_hidden(id)) {
+                    if seen.insert(id.clone()) {
+                        waiting.push((id, true));
+                    }
+                }
                 excerpt.members.extend(members(fleet, body));
             }
             let Resource { id, bytes, .. } = redacted(loaded);
@@ -55,11 +94,20 @@ impl StatusView {
         excerpt.agents = self
             .report
             .read(|report| report.agents_with(name, &seen, newest, sets, &self.fleets, self.report.now_us()));
-        Some(excerpt)
+        if tenant.is_some() {
+            restrict::agents(&mut excerpt.agents);
+        }
+        Ok(Some(excerpt))
     }
 
     /// Returns every listener, its most specific matching host and the fragments that this host may have.
-    fn roots(&self, name: &FleetName, fleet: &SharedFleet, domains: &[Domain]) -> BTreeSet<ResourceId> {
+    fn roots(
+        &self,
+        name: &FleetName,
+        fleet: &SharedFleet,
+        domains: &[Domain],
+        tenant: Option<&str>,
+    ) -> BTreeSet<ResourceId> {
         let mut roots = BTreeSet::new();
         for listener in fleet.with(|fleet| fleet.names_of(Kind::Listener.as_str())) {
             let Ok(listener) = ListenerName::from_name(&Name::from_wire(listener)) else { continue };
@@ -69,8 +117,18 @@ impl StatusView {
                 name: HostName { listener, domain: domain.clone() }.to_name(),
             };
             let is_there = |domain: &&Domain| fleet.with(|fleet| fleet.body(&convert::key(&host(domain))).is_some());
-            let Some(domain) = domains.iter().find(is_there) else { continue };
-            for user in self.report.read(|report| report.objects().objects_of(name, [&host(domain)])) {
+            let users = |domain: &Domain| {
+                self.report.read(|report| {
+                    let users = report.objects().users_of(name, &host(domain).to_string());
+                    let visible = users.filter(|user| tenant.is_none_or(|tenant| *user.key().namespace == *tenant));
+                    visible.cloned().collect::<Vec<_>>()
+                })
+            };
+            let mut hosts = domains.iter().filter(is_there).map(|domain| (domain, users(domain)));
+            let Some((domain, users)) = hosts.find(|(_, users)| tenant.is_none() || !users.is_empty()) else {
+                continue;
+            };
+            for user in users {
                 // A route has a fragment per hostname, and an Ingress one per host.
                 let draft = self.report.read(|report| report.objects().drafts().get(&user).cloned());
                 let own = draft.iter().filter(|it| it.gateway.is_some()).flat_map(|draft| &draft.resources);
@@ -83,7 +141,8 @@ impl StatusView {
                     FragmentName { source: user.reference(), domain: domain.clone(), variant: String::new() };
                 roots.insert(ResourceId { kind: Kind::Fragment, name: fragment.to_name() });
             }
-            roots.extend([host(domain), translate::default_backend_fragment(name, domain)]);
+            roots.insert(host(domain));
+            roots.extend(tenant.is_none().then(|| translate::default_backend_fragment(name, domain)));
         }
         roots
     }

@@ -1,10 +1,13 @@
-//! Serves the admin API (status, wait, confirm, health, metrics and debug views) on a Unix socket and on TCP.
+//! Serves the admin API (status, wait, confirm, health, metrics and debug views) on a Unix socket and on TCP,
+//! and the part of it that concerns one namespace to that namespace ([`tenant`]).
 
 mod access;
 mod excerpt;
 mod page;
 mod redact;
+mod restrict;
 mod routes;
+pub(crate) mod tenant;
 mod wait;
 
 use std::fs::Permissions;

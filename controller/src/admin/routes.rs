@@ -1,6 +1,7 @@
 //! Routes and handles the requests of the admin API.
 
 mod changes;
+pub(super) mod tenant;
 
 use std::sync::Arc;
 
@@ -18,17 +19,20 @@ use status::{Excerpts, Failure, Overview, OwnerStatus, Paused, WaitRequest, Wait
 use translate::{HostOwner, NamespacedName, ObjectId, ObjectKind};
 
 use super::access::Access;
+use super::excerpt::Incomplete;
 use super::wait::{self, WaitError};
-use super::{HOSTS, page};
+use super::{HOSTS, page, restrict};
+use crate::changes::route_list;
 use crate::pipeline::{DebugView, Scan, Stopped, WorkerHandle};
 use crate::report::{Report, StatusView};
 use crate::source::cluster::WatchStates;
 use crate::tasks::Tasks;
 use crate::telemetry::metrics::Registry;
 
-const MAX_BODY_BYTES: usize = 64 * 1024;
+pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
 /// RFC 1035 section 2.3.4.
 const MAX_HOST_BYTES: usize = 255;
+const TENANT_ROUTES_MAX: usize = 5_000;
 const SYNCING: &str = "the initial sync is not complete";
 const OBJECTS: &str = "/v1/objects/";
 
@@ -68,9 +72,10 @@ pub(super) fn router(api: Api, access: Access) -> Router {
         .route(OBJECTS, get(object))
         .route("/v1/objects/{*object}", get(object))
         .route("/v1/search", get(search))
+        .route("/v1/routes", get(|State(api), uri: Uri| routes(api, parameter(&uri, "namespace"), false, uri)))
         .route("/v1/owners", get(owners))
-        .route(HOSTS, get(host))
-        .route("/v1/hosts/{*name}", get(host))
+        .route(HOSTS, get(|State(api), uri| host(api, None, uri)))
+        .route("/v1/hosts/{*name}", get(|State(api), uri| host(api, None, uri)))
         .route("/v1/wait", post(wait))
         .route("/v1/confirm", post(confirm))
         .route("/v1/history", get(changes::history))
@@ -124,35 +129,40 @@ async fn overview(State(api): State<Api>) -> Response {
     blocking(move || json(StatusCode::OK, &Overview { stale_reason, ..api.status.overview() })).await
 }
 
-async fn object(State(api): State<Api>, uri: Uri) -> Response {
+fn object_in(uri: &Uri) -> Result<ObjectId, (StatusCode, String)> {
     let reference = uri.path().strip_prefix(OBJECTS).unwrap_or_default();
     let [kind, namespace, name] = reference.splitn(3, '/').collect::<Vec<_>>()[..] else {
-        return failure(StatusCode::BAD_REQUEST, "expected KIND/NAMESPACE/NAME, such as Ingress/shop/web");
+        return Err((StatusCode::BAD_REQUEST, "expected KIND/NAMESPACE/NAME, such as Ingress/shop/web".to_owned()));
     };
-    let Some(kind) = ObjectKind::parse(kind) else {
-        return failure(StatusCode::NOT_FOUND, format!("the controller does not read objects of kind {kind:?}"));
+    let unknown = || (StatusCode::NOT_FOUND, format!("the controller does not read objects of kind {kind:?}"));
+    Ok(ObjectId::new(ObjectKind::parse(kind).ok_or_else(unknown)?, NamespacedName::new(namespace, name)))
+}
+
+async fn object(State(api): State<Api>, uri: Uri) -> Response {
+    let object = match object_in(&uri) {
+        Ok(object) => object,
+        Err((code, why)) => return failure(code, why),
     };
-    let object = ObjectId::new(kind, NamespacedName::new(namespace, name));
     let error = api.watch_error();
     let StatusView { report: shared, fleets } = &api.status;
     if shared.read(Report::leads) && !fleets.is_published() {
         return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
     }
-    let exclusion = api.watches.exclusion(namespace);
+    let exclusion = api.watches.exclusion(&object.key().namespace);
     let error = exclusion.clone().or(error);
     match shared.read(|report| report.leads().then(|| report.why(&object, error, fleets, shared.now_us()))) {
         None => api.not_leading(),
         Some(None) => match exclusion {
             Some(why) => failure(StatusCode::NOT_FOUND, format!("the controller has no status for {object}: {why}")),
-            None => blocking(move || not_found(&object, &api.status.similar(&object))).await,
+            None => blocking(move || not_found(&object, &api.status.similar(&object, None), "status -o wide")).await,
         },
         Some(Some(why)) => json(StatusCode::OK, &why),
     }
 }
 
-fn not_found(object: &ObjectId, similar: &[String]) -> Response {
+fn not_found(object: &ObjectId, similar: &[String], list: &str) -> Response {
     let hint = match similar {
-        [] => "run `scalwsctl status -o wide` to list all objects".to_owned(),
+        [] => format!("run `scalwsctl {list}` to list all objects"),
         _ => format!("did you mean {}?", similar.join(" or ")),
     };
     let causes = "it does not exist, its namespace is not watched, or its kind has no status";
@@ -160,25 +170,28 @@ fn not_found(object: &ObjectId, similar: &[String]) -> Response {
 }
 
 async fn search(State(api): State<Api>, uri: Uri) -> Response {
-    let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).find(|(key, _)| key == "q");
-    let Some(text) = query.map(|(_, text)| text.to_ascii_lowercase()) else {
+    let Some(text) = parameter(&uri, "q").map(|text| text.to_ascii_lowercase()) else {
         return failure(StatusCode::BAD_REQUEST, "expected ?q=TEXT, with a host or part of a name");
     };
-    if !api.status.report.read(Report::leads) {
-        return api.not_leading();
-    }
-    if !api.status.fleets.is_published() {
-        return failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING);
+    if let Some(response) = api.unless_serving() {
+        return response;
     }
     blocking(move || json(StatusCode::OK, &api.status.search(&text))).await
 }
 
-async fn owners(State(api): State<Api>) -> Result<Response, Stopped> {
-    if !api.status.report.read(Report::leads) {
-        return Ok(api.not_leading());
+async fn routes(api: Api, namespace: Option<String>, is_tenant: bool, uri: Uri) -> Response {
+    if let Some(response) = api.unless_serving() {
+        return response;
     }
-    if !api.status.fleets.is_published() {
-        return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING));
+    let text = parameter(&uri, "q").unwrap_or_default().to_ascii_lowercase();
+    let limit = limit(&uri).min(if is_tenant { TENANT_ROUTES_MAX } else { usize::MAX });
+    let query = route_list::Query { namespace, text, limit, is_tenant };
+    blocking(move || json(StatusCode::OK, &route_list::list(&api.status, &query))).await
+}
+
+async fn owners(State(api): State<Api>) -> Result<Response, Stopped> {
+    if let Some(response) = api.unless_serving() {
+        return Ok(response);
     }
     let hosts = api.worker.host_owners().await?;
     Ok(blocking(move || json(StatusCode::OK, &Vec::from_iter(hosts.into_iter().map(owner_status)))).await)
@@ -199,7 +212,8 @@ fn owner_status(host: HostOwner) -> OwnerStatus {
     }
 }
 
-async fn host(State(api): State<Api>, uri: Uri) -> Response {
+/// Responds with what `namespace` may see, or with everything.
+async fn host(api: Api, namespace: Option<String>, uri: Uri) -> Response {
     let name = uri.path().strip_prefix(HOSTS).unwrap_or_default().to_ascii_lowercase();
     if name.len() > MAX_HOST_BYTES {
         return failure(StatusCode::BAD_REQUEST, format!("the host name is longer than {MAX_HOST_BYTES} bytes"));
@@ -209,23 +223,42 @@ async fn host(State(api): State<Api>, uri: Uri) -> Response {
     }
     let stale_reason =
         api.status.report.read(|report| report.objects().paused().map(str::to_owned)).or_else(|| api.watch_error());
-    blocking(move || match api.status.fleets.is_published().then(|| api.status.excerpts(&name)) {
-        Some(Some(fleets)) => json(StatusCode::OK, &Excerpts { fleets, stale_reason }),
-        Some(None) => failure(StatusCode::SERVICE_UNAVAILABLE, "the host changed while it was being read; try again"),
+    let stale_reason = if namespace.is_some() { restrict::stale_reason(stale_reason) } else { stale_reason };
+    blocking(move || match api.status.fleets.is_published().then(|| api.status.excerpts(&name, namespace.as_deref())) {
+        Some(Ok(fleets)) => json(StatusCode::OK, &Excerpts { fleets, stale_reason, namespace }),
+        Some(Err(Incomplete::TooLarge)) => failure(
+            StatusCode::UNPROCESSABLE_ENTITY,
+            "the routes of this host are too large for the tenant API; use `explain --dir`, or ask an administrator",
+        ),
+        Some(Err(Incomplete::Changed)) => {
+            failure(StatusCode::SERVICE_UNAVAILABLE, "the host changed while it was being read; try again")
+        }
         None => failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING),
     })
     .await
 }
 
+async fn wait_request(body: Body) -> Result<WaitRequest, (StatusCode, String)> {
+    let too_large = |_| (StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large or incomplete".to_owned());
+    let body = axum::body::to_bytes(body, MAX_BODY_BYTES).await.map_err(too_large)?;
+    let request: WaitRequest =
+        serde_json::from_slice(&body).map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
+    // Each is compared with every object, under the lock of the report.
+    if request.kinds.len() > ObjectKind::ALL.len() {
+        return Err((StatusCode::BAD_REQUEST, "`kinds` lists more kinds than there are".to_owned()));
+    }
+    Ok(request)
+}
+
 async fn wait(State(api): State<Api>, body: Body) -> Response {
-    let Ok(body) = axum::body::to_bytes(body, MAX_BODY_BYTES).await else {
-        return (StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large or incomplete\n").into_response();
-    };
-    let request: WaitRequest = match serde_json::from_slice(&body) {
-        Ok(request) => request,
-        Err(error) => return failure(StatusCode::BAD_REQUEST, error.to_string()),
-    };
-    match wait::wait(&api.status, &api.worker, &request).await {
+    match wait_request(body).await {
+        Ok(request) => wait_response(&api, wait::wait(&api.status, &api.worker, &request, false).await),
+        Err((code, why)) => failure(code, why),
+    }
+}
+
+fn wait_response(api: &Api, result: Result<WaitResponse, WaitError>) -> Response {
+    match result {
         Ok(mut response) if response.live && response.paused.is_some() => {
             response.paused.iter_mut().for_each(|paused| paused.message = api.with_confirm_hint(&paused.message));
             json(StatusCode::CONFLICT, &response)
@@ -284,7 +317,24 @@ fn agents(report: &Report) -> Value {
     json!({ "fleets": fleets.collect::<Vec<_>>() })
 }
 
+fn parameter(uri: &Uri, name: &str) -> Option<String> {
+    let mut pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+    pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
+}
+
+fn limit(uri: &Uri) -> usize {
+    parameter(uri, "limit").and_then(|limit| limit.parse().ok()).unwrap_or(usize::MAX)
+}
+
 impl Api {
+    /// Returns the response of a replica that is not serving agents.
+    pub(super) fn unless_serving(&self) -> Option<Response> {
+        if !self.status.report.read(Report::leads) {
+            return Some(self.not_leading());
+        }
+        (!self.status.fleets.is_published()).then(|| failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING))
+    }
+
     /// Returns whether the initial sync is under way and nothing holds it up, so that an overview would be empty.
     fn is_starting(&self) -> bool {
         let leads_unpaused = |report: &Report| report.leads() && report.objects().paused().is_none();
@@ -329,7 +379,7 @@ fn internal_error(error: impl std::error::Error) -> Response {
     (StatusCode::INTERNAL_SERVER_ERROR, "failed to build the response\n").into_response()
 }
 
-fn failure(code: StatusCode, error: impl Into<String>) -> Response {
+pub(super) fn failure(code: StatusCode, error: impl Into<String>) -> Response {
     json(code, &Failure { error: error.into() })
 }
 

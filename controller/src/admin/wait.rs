@@ -8,7 +8,7 @@ use push::Version;
 use push::rejection::CRASHED;
 use status::{Event, EventType, Lagging, ObjectStatus, Paused, RolloutState, WaitRequest, WaitResponse};
 use tokio::time::Instant;
-use translate::{FleetName, NamespacedName, ObjectId, ObjectKind};
+use translate::{FleetName, NamespacedName, ObjectId, ObjectKind, Severity};
 
 use crate::fleets::{Fleets, Target};
 use crate::pipeline::{Scan, WorkerHandle};
@@ -18,8 +18,11 @@ use crate::report::{Agent, MAX_LISTED, Rejection, Report, StatusView};
 const MAX_TIMEOUT_MS: u64 = 3_600_000;
 /// Checks take at most 1/N of the time, because each of thousands of ACKs triggers one.
 const IDLE_FACTOR: u32 = 20;
-/// How often to check for ACME certificates.
+/// How often to check for certificates.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Why an object has no status, without telling what exists in other namespaces.
+pub(super) const NOT_OURS: &str = "its class or parent does not exist or belongs to another controller; check `spec.ingressClassName`, or the name and namespace in `spec.parentRefs`";
 
 /// Why this replica cannot complete a wait.
 #[derive(Clone, Debug)]
@@ -35,10 +38,13 @@ pub(super) enum WaitError {
 }
 
 /// Rescans the source, then rechecks the agents on every report change until they are done or the timeout expires.
+///
+/// A tenant waits only for the fleets that concern its namespace, so that no other tenant can hold it up.
 pub(super) async fn wait(
     status: &StatusView,
     worker: &WorkerHandle,
     request: &WaitRequest,
+    is_tenant: bool,
 ) -> Result<WaitResponse, WaitError> {
     let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.min(MAX_TIMEOUT_MS));
     let mut changed = status.report.subscribe();
@@ -81,6 +87,10 @@ pub(super) async fn wait(
         targets = status.fleets.targets();
     }
     let serving = scan_objects(status, request, serving).await?;
+    if is_tenant && let Some(namespace) = &request.namespace {
+        let behind = status.report.read(|report| report.fleets_behind(namespace));
+        targets.retain(|target| serving.contains(&target.fleet) || behind.contains(&target.fleet));
+    }
     if request.strict
         && request.replicas == 0
         && request.agents.is_empty()
@@ -97,7 +107,10 @@ pub(super) async fn wait(
         });
         let response = response.ok_or(WaitError::NotLeading)?;
         if response.live || began >= deadline {
-            return scan_objects(status, request, |status, request| with_objects(response, status, request)).await;
+            return scan_objects(status, request, move |status, request| {
+                with_objects(response, status, request, is_tenant)
+            })
+            .await;
         }
         let rest = began.elapsed() * IDLE_FACTOR;
         if rest > Duration::from_millis(1) {
@@ -109,7 +122,7 @@ pub(super) async fn wait(
     }
 }
 
-/// Waits until the selected hosts that use ACME have certificates, and returns those that still lack one. The caller
+/// Waits until the selected hosts have certificates, and returns those that still lack one. The caller
 /// reports whatever else ends the wait.
 async fn missing_certificates(
     status: &StatusView,
@@ -119,16 +132,31 @@ async fn missing_certificates(
 ) -> Vec<Lagging> {
     let mut is_current = matches!(tokio::time::timeout_at(deadline, worker.rescan()).await, Ok(Ok(Scan::Published(_))));
     while is_current {
-        let missing: Vec<_> = status.report.read(|report| {
-            is_current = report.leads();
-            report.acme().without_certificate(|object| is_selected(request, object)).take(MAX_LISTED).collect()
-        });
+        let began = Instant::now();
+        let Ok(missing) = scan_objects(status, request, without_certificate).await else { break };
+        is_current = status.report.read(Report::leads);
         if is_current && (missing.is_empty() || Instant::now() >= deadline) {
             return missing;
         }
-        tokio::time::sleep_until(deadline.min(Instant::now() + CERTIFICATE_INTERVAL)).await;
+        let rest = CERTIFICATE_INTERVAL.max(began.elapsed() * IDLE_FACTOR);
+        tokio::time::sleep_until(deadline.min(Instant::now() + rest)).await;
     }
     Vec::new()
+}
+
+fn without_certificate(status: &StatusView, request: &WaitRequest) -> Vec<Lagging> {
+    let of_acme: Vec<_> = status.report.read(|report| {
+        report.acme().without_certificate(|object| is_selected(request, object)).take(MAX_LISTED).collect()
+    });
+    // A host that ACME covers has a finding too, which says less.
+    if !of_acme.is_empty() {
+        return of_acme;
+    }
+    let of_secrets = status.objects_in(request.namespace.as_deref(), |report, object| {
+        let why = is_selected(request, object).then(|| report.missing_certificate(object))??;
+        Some(Lagging { agent: object.to_string(), why })
+    });
+    of_secrets.flatten().take(MAX_LISTED).collect()
 }
 
 /// Runs a scan of all objects on the blocking pool, so that it cannot delay sessions.
@@ -163,7 +191,7 @@ fn rollouts<'a>(
 /// Returns the fleets that should serve the selected objects.
 fn serving(status: &StatusView, request: &WaitRequest) -> BTreeSet<FleetName> {
     let declared = Arc::clone(&status.fleets.declared().borrow());
-    let fleets = status.objects(|report, object| {
+    let fleets = status.objects_in(request.namespace.as_deref(), |report, object| {
         // A ProxyFleet that no class references serves nothing.
         let is_wanted = |fleet: &&FleetName| {
             object.kind() != ObjectKind::ProxyFleet || declared.get(fleet).is_some_and(|it| it.consented)
@@ -234,24 +262,44 @@ fn is_awaited(agent: &Agent, request: &WaitRequest) -> bool {
 }
 
 /// Adds the objects that waiting cannot make live.
-fn with_objects(mut response: WaitResponse, status: &StatusView, request: &WaitRequest) -> WaitResponse {
+fn with_objects(
+    mut response: WaitResponse,
+    status: &StatusView,
+    request: &WaitRequest,
+    is_tenant: bool,
+) -> WaitResponse {
     let any_rejections = status.report.read(Report::has_rejections);
-    let scan = status.objects(|report, object| {
-        if !is_selected(request, object) || !report.objects().is_ours(object) {
+    let scan = status.objects_in(request.namespace.as_deref(), |report, object| {
+        if !is_selected(request, object) {
+            return;
+        }
+        let room = MAX_LISTED - response.warnings.len();
+        if !report.objects().is_ours(object) {
+            // Across all namespaces, these are mostly the objects of other controllers.
+            let is_route = object.kind() == ObjectKind::Ingress || object.kind().is_route();
+            if is_route && request.namespace.is_some() && request.name.is_none() && room > 0 {
+                response.warnings.push(format!("{object} is ignored: {NOT_OURS}"));
+            }
             return;
         }
         response.objects += 1;
+        let endpoints = report.endpoint_events(object).map(|event| format!("{object}: {}", event.message));
+        response.warnings.extend(endpoints.take(room));
         if report.is_unserved(object, &status.fleets, any_rejections) {
             response.unserved += 1;
             if response.troubles.len() < MAX_LISTED {
                 response.troubles.push(report.object_status(object, &status.fleets, status.report.now_us()));
             }
+        } else if let Some(draft) = report.objects().drafts().get(object) {
+            let warnings = draft.findings.iter().filter(|finding| finding.severity == Severity::Warning);
+            let room = MAX_LISTED - response.warnings.len();
+            response.warnings.extend(warnings.take(room).map(|finding| format!("{object}: {finding}")));
         }
     });
     scan.for_each(drop);
     // Either may affect the selected objects.
-    let others: Vec<_> =
-        status.report.read(|report| report.unreadable_files().chain(rejecting_fleets(report)).collect());
+    let others = |report: &Report| report.unreadable_files().chain(rejecting_fleets(report)).collect();
+    let others = if is_tenant { Vec::new() } else { status.report.read(others) };
     response.objects += others.len();
     response.unserved += others.len();
     response.troubles.extend(others);

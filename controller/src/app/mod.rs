@@ -43,6 +43,9 @@ fn start(args: &Args) -> anyhow::Result<()> {
     {
         bail!("--provision-gateways requires --source cluster and --agent-auth pod-token");
     }
+    if args.tenant_listen.is_some() && args.source != SourceKind::Cluster {
+        bail!("--tenant-listen requires --source cluster");
+    }
     if args.acme.acme_namespace.is_some() && args.source != SourceKind::Cluster {
         bail!("--acme-namespace requires --source cluster; use --acme-store with a manifest directory");
     }

@@ -17,7 +17,9 @@ use super::metrics::{self, TaskMetrics};
 use crate::acme::Acme;
 use crate::args::{AgentAuth, Args, SourceKind};
 use crate::auth::Membership;
+use crate::auth::namespace_authenticator::NamespaceAuthenticator;
 use crate::ca::server_certificate;
+use crate::ca::service_certificate::Certificate;
 use crate::deletion_guard::SavedCounts;
 use crate::leader::leadership::Leadership;
 use crate::pipeline::{ClaimStore, Publisher, Quarantine, StateFile, Worker, WorkerHandle};
@@ -41,6 +43,7 @@ pub(crate) struct Service {
     socket: UnixListener,
     probes: Option<TcpListener>,
     status: Option<TcpListener>,
+    tenants: Option<admin::tenant::Listener>,
     identity: String,
     args: Args,
 }
@@ -109,6 +112,7 @@ impl Service {
         if let Some(listener) = &status {
             tracing::info!(address = %listener.local_addr()?, "serving the status");
         }
+        let tenants = tenant_listener(args, tasks).await?;
         Ok(Service {
             publisher,
             metrics,
@@ -120,6 +124,7 @@ impl Service {
             socket,
             probes,
             status,
+            tenants,
             identity: identity.to_owned(),
             args: args.clone(),
         })
@@ -146,6 +151,7 @@ impl Service {
             socket,
             probes,
             status,
+            tenants,
             identity,
             args,
         } = self;
@@ -167,6 +173,7 @@ impl Service {
         };
         let probe_server = probes.map(|listener| admin::serve_probes(listener, api.clone()));
         let status_server = status.map(|listener| admin::serve_status(listener, args.supervised, api.clone()));
+        let tenant_server = tenants.map(|listener| admin::tenant::serve(listener, &ca, api.clone()));
         let stop = CancellationToken::new();
         let limits = accept::Limits::for_open_files(raise_open_file_limit());
         let enrollment = enroll::serve(
@@ -194,6 +201,7 @@ impl Service {
                 tasks.supervise("state files", statuses),
                 tasks.supervise("server certificate", renewal),
                 OptionFuture::from(status_server.map(|server| tasks.supervise("status server", server))),
+                OptionFuture::from(tenant_server.map(|server| tasks.supervise("tenant API", server))),
                 OptionFuture::from(probe_server.map(|server| tasks.supervise("metrics server", server))),
             )
         };
@@ -225,6 +233,14 @@ pub(super) fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
 fn listen(flag: &str, address: Option<SocketAddr>) -> anyhow::Result<Option<TcpListener>> {
     let Some(address) = address else { return Ok(None) };
     bind(address).map(Some).with_context(|| format!("{flag} {address}: failed to listen"))
+}
+
+async fn tenant_listener(args: &Args, tasks: &Tasks) -> anyhow::Result<Option<admin::tenant::Listener>> {
+    let Some(socket) = listen("--tenant-listen", args.tenant_listen)? else { return Ok(None) };
+    tracing::info!(address = %socket.local_addr()?, "serving the tenant API");
+    let authenticator = NamespaceAuthenticator::new(args.api_server.client().await?, tasks);
+    // The API server does not verify the name when it proxies a request.
+    Ok(Some(admin::tenant::Listener { socket, authenticator, certificate: Certificate::new(&args.replica.lease) }))
 }
 
 async fn open_source(args: &Args, states: &Arc<WatchStates>, tasks: &Tasks) -> anyhow::Result<Source> {

@@ -106,25 +106,30 @@ pub struct BoundToken {
 
 /// Returns the namespace and pod UID that a token claims, without verifying them. Returns `None` if it has expired.
 pub fn claimed(token: &str, now: SystemTime) -> Option<(String, String)> {
+    let of = kubernetes_claims(token, now)?;
+    Some((of.get("namespace")?.as_str()?.to_owned(), of.get("pod")?.get("uid")?.as_str()?.to_owned()))
+}
+
+/// Returns the claim `kubernetes.io` of a token that has not expired, without verifying it.
+pub(super) fn kubernetes_claims(token: &str, now: SystemTime) -> Option<Value> {
     let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     let claims: Value = serde_json::from_slice(&claims).ok()?;
     if claims.get("exp")?.as_u64()? <= now.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs() {
         return None;
     }
-    let of = claims.get("kubernetes.io")?;
-    Some((of.get("namespace")?.as_str()?.to_owned(), of.get("pod")?.get("uid")?.as_str()?.to_owned()))
+    claims.get("kubernetes.io").cloned()
 }
 
-/// Extracts the verified claims from a TokenReview.
-///
-/// # Errors
-/// Fails unless the token is authenticated, has [`AUDIENCE`] and is bound to a pod.
-pub fn bound(status: &TokenReviewStatus) -> Result<BoundToken, Rejection> {
+/// Returns the namespace and name of the ServiceAccount that a TokenReview authenticated for `wanted`.
+pub(super) fn service_account<'a>(
+    status: &'a TokenReviewStatus,
+    wanted: &str,
+) -> Result<(&'a str, &'a str), Rejection> {
     if status.authenticated != Some(true) || status.error.as_ref().is_some_and(|error| !error.is_empty()) {
         return Err(Rejection::NotAuthenticated);
     }
     // An authenticator without audience support leaves this empty. Such a token is meant for the API server.
-    if !status.audiences.iter().flatten().any(|audience| audience == AUDIENCE) {
+    if !status.audiences.iter().flatten().any(|audience| audience == wanted) {
         return Err(Rejection::Audience);
     }
     let user = status.user.as_ref().ok_or(Rejection::NotServiceAccount)?;
@@ -134,7 +139,16 @@ pub fn bound(status: &TokenReviewStatus) -> Result<BoundToken, Rejection> {
     if !is_name(namespace) || !is_name(service_account) {
         return Err(Rejection::NotServiceAccount);
     }
-    let extra = |key: &str| match user.extra.as_ref()?.get(key)?.as_slice() {
+    Ok((namespace, service_account))
+}
+
+/// Extracts the verified claims from a TokenReview.
+///
+/// # Errors
+/// Fails unless the token is authenticated, has [`AUDIENCE`] and is bound to a pod.
+pub fn bound(status: &TokenReviewStatus) -> Result<BoundToken, Rejection> {
+    let (namespace, service_account) = service_account(status, AUDIENCE)?;
+    let extra = |key: &str| match status.user.as_ref()?.extra.as_ref()?.get(key)?.as_slice() {
         [value] if is_name(value) => Some(value.clone()),
         _ => None,
     };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
-use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
+use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, TokenReviewStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::PostParams;
@@ -67,11 +67,14 @@ impl PodAuthenticator {
         let pod = bound_token::claimed(token, SystemTime::now())
             .filter(|(namespace, uid)| self.pod_index.contains(namespace, uid, now) && self.keys.signed(token));
         self.limiter.lock().admit(&digest, pod, now)?;
-        let bound = self.review(token).await.inspect_err(|rejection| {
-            if rejection.is_permanent() {
-                self.limiter.lock().rejected(digest, *rejection, Instant::now());
-            }
-        })?;
+        let bound = review(&self.client, token, AUDIENCE)
+            .await
+            .and_then(|status| bound_token::bound(&status))
+            .inspect_err(|rejection| {
+                if rejection.is_permanent() {
+                    self.limiter.lock().rejected(digest, *rejection, Instant::now());
+                }
+            })?;
         let agent = self.agent(&bound).await;
         if let Err(rejection) = &agent {
             let BoundToken { namespace, service_account, pod, uid, .. } = &bound;
@@ -86,14 +89,6 @@ impl PodAuthenticator {
             );
         }
         agent
-    }
-
-    async fn review(&self, token: &Zeroizing<String>) -> Result<BoundToken, Rejection> {
-        let spec = TokenReviewSpec { audiences: Some(vec![AUDIENCE.to_owned()]), token: Some(String::clone(token)) };
-        let review = TokenReview { spec, ..TokenReview::default() };
-        let api: Api<TokenReview> = Api::all(self.client.clone());
-        let review = api.create(&PostParams::default(), &review).await.map_err(unavailable)?;
-        bound_token::bound(&review.status.ok_or(Rejection::Unavailable)?)
     }
 
     async fn agent(&self, bound: &BoundToken) -> Result<AgentIdentity, Rejection> {
@@ -135,6 +130,14 @@ impl PodAuthenticator {
         }
         Ok(found.metadata)
     }
+}
+
+/// Asks the API server whether a token is valid for `audience`.
+pub(super) async fn review(client: &Client, token: &str, audience: &str) -> Result<TokenReviewStatus, Rejection> {
+    let spec = TokenReviewSpec { audiences: Some(vec![audience.to_owned()]), token: Some(token.to_owned()) };
+    let review = TokenReview { spec, ..TokenReview::default() };
+    let api: Api<TokenReview> = Api::all(client.clone());
+    api.create(&PostParams::default(), &review).await.map_err(unavailable)?.status.ok_or(Rejection::Unavailable)
 }
 
 fn unavailable(error: kube::Error) -> Rejection {

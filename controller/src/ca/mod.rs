@@ -5,6 +5,7 @@ mod contents;
 pub(crate) mod metrics;
 mod rotation;
 pub(crate) mod server_certificate;
+pub(crate) mod service_certificate;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

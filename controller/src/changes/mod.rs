@@ -7,6 +7,7 @@ mod address_ranges;
 mod fields;
 pub(crate) mod preview;
 pub(crate) mod recorder;
+pub(crate) mod route_list;
 mod routes;
 mod summary;
 

@@ -46,6 +46,7 @@ pub(crate) fn preview(mut cluster: ClusterState, before: &Translation, objects: 
                 host: String::new(),
                 object: object.id().to_string(),
                 message,
+                spans_namespaces: false,
             };
             if let Some(invalid) = translate::invalid_access_control(new) {
                 let message = format!("{}: {}; the last good settings would stay", invalid.field, invalid.why);
@@ -94,6 +95,7 @@ fn keep_certificate(cluster: &mut ClusterState, before: &Translation, old: &Secr
     cluster.keep_certificate(old, new);
     let (_, why) = cluster.kept_certificates.iter().find(|(kept, _)| *kept == key)?;
     Some(Effect {
+        spans_namespaces: false,
         kind: EffectKind::Warning,
         fleet: fleet.to_string(),
         host: String::new(),
@@ -127,6 +129,7 @@ fn new_warnings<'a>(before: &'a Translation, after: &'a Translation) -> impl Ite
         };
         draft.findings.iter().filter(|finding| finding.severity == Severity::Warning).filter(is_new).map(
             move |finding| Effect {
+                spans_namespaces: false,
                 kind: if finding.reason.ends_with("Conflict") { EffectKind::Conflict } else { EffectKind::Warning },
                 fleet: draft.fleets.first().map(ToString::to_string).unwrap_or_default(),
                 host: String::new(),

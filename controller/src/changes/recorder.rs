@@ -157,7 +157,7 @@ impl Recorder {
     /// Returns the changed objects that may have changed the configuration of `object`.
     fn causes(&self, object: &str) -> Vec<ObjectId> {
         let id = parse_object(object);
-        let namespace = object.split('/').nth(1).unwrap_or_default();
+        let namespace = status::namespace_of(object);
         if let Some(id) = id.filter(|id| self.entries.contains_key(id)) {
             // New settings reach the proxies later or never, which the entries of the rollout tell.
             return Vec::from_iter(Some(id).filter(|id| id.kind() != ObjectKind::ProxyFleet));

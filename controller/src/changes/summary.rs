@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use config::{Body, ClientVerify, HostBody, HostName, HostTls, Kind, ResourceId};
 use serde_json::Value;
-use status::{Effect, EffectKind};
+use status::{Effect, EffectKind, namespace_of};
 use translate::FleetName;
 
 use super::fields::changed_fields;
@@ -59,13 +59,18 @@ pub(super) fn summarize(
 
 impl Summary<'_> {
     fn add(&mut self, kind: EffectKind, host: &str, object: &str, message: String) {
-        self.effects.insert(Effect {
+        self.effects.insert(self.effect(kind, host, object, message));
+    }
+
+    fn effect(&self, kind: EffectKind, host: &str, object: &str, message: String) -> Effect {
+        Effect {
             kind,
             fleet: self.fleet.clone(),
             host: status::display_name(&host),
             object: object.to_owned(),
             message,
-        });
+            spans_namespaces: kind == EffectKind::Conflict,
+        }
     }
 
     fn route(&mut self, key: &RouteKey, old_routes: &Routes, new_routes: &Routes) {
@@ -75,13 +80,22 @@ impl Summary<'_> {
         // An added or removed route takes its requests from a shorter prefix, or leaves them to one.
         let [before, after] = [old_routes, new_routes].map(|routes| routes.serving(key)?.protections.as_ref());
         let [lost, gained] = before.zip(after).map(|(before, after)| self.compare(before, after)).unwrap_or_default();
-        let mut add = |kind, message: String| self.add(kind, &key.host, object, format!("{name}: {message}"));
+        let compared = || [old_routes, new_routes].into_iter().filter_map(|routes| routes.serving(key));
+        let has_other_route = compared().any(|route| namespace_of(&route.object) != namespace_of(object));
+        let mut policies = compared().flat_map(|route| &route.action).flat_map(|action| &action.policies);
+        let has_other_policy = policies.any(|policy| policy.namespace != namespace_of(object));
+        let mut add = |kind, message: String, is_about_policies: bool| {
+            let effect = self.effect(kind, &key.host, object, format!("{name}: {message}"));
+            let spans_namespaces = has_other_route || is_about_policies && has_other_policy;
+            self.effects.insert(Effect { spans_namespaces, ..effect });
+        };
         for protection in &lost {
-            add(EffectKind::ProtectionLost, format!("no longer protected by {protection}"));
+            add(EffectKind::ProtectionLost, format!("no longer protected by {protection}"), true);
         }
         for protection in &gained {
-            add(EffectKind::Changed, format!("now protected by {protection}"));
+            add(EffectKind::Changed, format!("now protected by {protection}"), true);
         }
+        let mut add = |kind, message| add(kind, message, false);
         match (old, new) {
             (None, Some(new)) => add(EffectKind::RouteAdded, format!("added, to {}", new.target)),
             (Some(old), None) => add(EffectKind::RouteRemoved, format!("removed, was {}", old.target)),

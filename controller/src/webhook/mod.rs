@@ -1,7 +1,6 @@
 //! Serves the validating webhook and keeps its `clientConfig` current. [`translate::webhook`] decides each request.
 
 mod args;
-mod certificate;
 pub(crate) mod client_config;
 mod metrics;
 mod server;

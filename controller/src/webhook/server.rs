@@ -23,9 +23,9 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use translate::webhook::{Lookup, REQUEST_BYTES_MAX, References, review};
 
-use super::certificate::Certificate;
 use super::metrics::WebhookMetrics;
 use super::token;
+use crate::ca::service_certificate::Certificate;
 use crate::fleets::declared::Declared;
 use crate::pipeline::WorkerHandle;
 use crate::source::api_server::Named;

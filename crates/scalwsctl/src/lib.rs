@@ -26,7 +26,12 @@ use std::process::ExitCode;
 
 /// Parses the process arguments, runs the command and returns an [`exit_code`].
 pub fn main() -> ExitCode {
-    let arguments = match cli::Arguments::try_parse() {
+    let mut words: Vec<_> = std::env::args_os().collect();
+    if let Some(name) = words.first_mut().filter(|name| std::path::Path::new(name).ends_with("kubectl-scalws")) {
+        // Usage messages then show the command that was typed.
+        *name = "kubectl scalws".into();
+    }
+    let arguments = match cli::Arguments::try_parse_from(words) {
         Ok(arguments) => arguments,
         Err(error) => {
             // clap reports `--help` and `--version` as errors with exit code 0.

@@ -46,6 +46,9 @@ pub struct Effect {
     /// The object whose configuration differs, as `Kind/namespace/name`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub object: String,
+    /// Whether the message also describes a route, policy or owner of another namespace than that of `object`.
+    #[serde(skip)]
+    pub spans_namespaces: bool,
 }
 
 /// The category of an [`Effect`], most important first.

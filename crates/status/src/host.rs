@@ -15,6 +15,9 @@ pub struct Excerpts {
     /// Why the controller's view may be out of date.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale_reason: Option<String>,
+    /// Set if the routes and policies of all other namespaces are omitted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
 }
 
 /// A fleet's listeners, the hosts that match a name, their fragments and all resources these reference.

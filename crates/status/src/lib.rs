@@ -8,6 +8,7 @@
 //! | `GET /v1/search?q=TEXT` | [`SearchResults`] |
 //! | `GET /v1/owners` | a list of [`OwnerStatus`], which grows with the cluster |
 //! | `GET /v1/hosts/NAME` | [`Excerpts`], or 503 when they changed while they were read |
+//! | `GET /v1/routes?namespace=&q=&limit=` | [`Routes`] |
 //! | `GET /v1/history?fleet=&namespace=&host=&object=` | a list of [`ChangeRecord`] |
 //! | `POST /v1/diff` with a list of objects | [`Diff`], or 422 with a [`Failure`] |
 //! | `POST /v1/promote?fleet=` | a list of the fleets whose settings were released |
@@ -22,6 +23,7 @@ mod fleet;
 mod host;
 mod object;
 mod owner;
+mod route;
 mod wait;
 
 use serde::{Deserialize, Serialize};
@@ -35,13 +37,28 @@ pub use object::{
     Liveness, ObjectStatus, Served, Why,
 };
 pub use owner::OwnerStatus;
+pub use route::{RouteStatus, Routes};
 pub use wait::{Lagging, Paused, WaitRequest, WaitResponse};
 
 /// The status API's loopback port in a controller pod. Access requires permission to port-forward.
 pub const PORT: u16 = 9446;
 
+/// The audience of the ServiceAccount token that gives access to one namespace through the tenant API.
+pub const TENANT_AUDIENCE: &str = "scalws.io/status";
+
+/// Replaces the name of another namespace in a response to a tenant.
+pub const OTHER_NAMESPACE: &str = "other-namespace";
+
+/// The header with that token. The API server does not forward `Authorization`.
+pub const TENANT_TOKEN_HEADER: &str = "x-scalws-token";
+
 /// The age in seconds at which the leader refreshes `status.lastConfirmedTime` of a ProxyFleet.
 pub const CONFIRM_INTERVAL_S: i64 = 60;
+
+/// Returns the namespace in `Kind/namespace/name`.
+pub fn namespace_of(object: &str) -> &str {
+    object.split('/').nth(1).unwrap_or_default()
+}
 
 /// The response to `GET /v1/status`. Under `scalwsctl up`, also the contents of `STATEDIR/status/objects.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

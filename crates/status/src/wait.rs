@@ -28,7 +28,7 @@ pub struct WaitRequest {
     /// Also wait for proxies that are neither connected nor ready, such as pods that are starting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
-    /// Also wait until every selected host that uses ACME has a certificate.
+    /// Also wait until every selected host has its certificate, from ACME or in a Secret.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub certificates: bool,
     /// The timeout in milliseconds.
@@ -51,6 +51,9 @@ pub struct WaitResponse {
     /// The first 100 of those, by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<ObjectStatus>,
+    /// Why the first 100 objects with a backend that has no ready endpoint return 503 for it. They count as live.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The agents that were still behind at the timeout.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lagging: Vec<Lagging>,

@@ -1,11 +1,13 @@
 // Polls the status API for the view in the URL, renders it and flags stale data.
 
 import { element as el, update } from "./dom.js";
-import { encode, follower, overview, search, why } from "./views.js";
+import { encode, follower, overview, routes, search, why } from "./views.js";
 
 const INTERVAL_MS = 1000;
 /** The request timeout, after which the page is marked stale. */
 const TIMEOUT_MS = 3000;
+/** The number of routes on the page. A search narrows them down. */
+const ROUTES = 100;
 const part = (id) => document.getElementById(id);
 
 /** The formatted time of the displayed response; empty before the first. */
@@ -22,9 +24,12 @@ function decode(text) {
   }
 }
 
-/** Returns the view that the URL fragment selects: `#/Kind/namespace/name`, `#?TEXT`, or else the overview. */
+/** Returns the view that the URL fragment selects: `#/Kind/namespace/name`, `#?TEXT`, `#*TEXT`, or else the overview. */
 function route() {
   const text = decode(location.hash.slice(2));
+  if (location.hash[1] === "*") {
+    return { title: `Hosts and routes${text && ` for ${text}`}`, url: `v1/routes?limit=${ROUTES}&q=${encodeURIComponent(text)}`, render: routes };
+  }
   if (!text) return { url: "v1/overview", render: overview };
   if (location.hash[1] === "?") return { title: `Search for ${text}`, url: `v1/search?q=${encodeURIComponent(text)}`, render: search };
   return { title: text, url: `v1/objects/${encode(text)}`, render: why };
@@ -60,9 +65,9 @@ async function poll() {
   polling.abort();
   polling = new AbortController();
   const { signal } = polling;
-  part("pause").textContent = paused ? "Resume" : "Pause";
+  part("pause").textContent = paused ? "Resume refreshing" : "Stop refreshing";
   // Browsers throttle timers in hidden tabs, so the title could otherwise show an outdated state.
-  if (paused || document.hidden) return show(old("", "Updates are paused"));
+  if (paused || document.hidden) return show(old("", "This page is not refreshing"));
   while (!signal.aborted) {
     const stale = (error) => old("bad", "Stale: the controller is not responding", `Trying again (${error.message}).`);
     const view = await fetchView(route()).catch(stale);
@@ -75,6 +80,7 @@ function enter() {
   [updatedAt, paused] = ["", false];
   part("title").textContent = route().title ?? "Status";
   part("back").hidden = !route().title;
+  part("routes").hidden = Boolean(route().title);
   part("view").replaceChildren();
   show(old("", "Loading"));
   poll();
@@ -93,6 +99,7 @@ part("find").addEventListener("submit", (event) => {
   event.preventDefault();
   const text = part("query").value.trim();
   const host = /^https?:\/\/([^/:?#]+)/.exec(text)?.[1];
-  location.hash = /^[A-Z]\w+\/[^/]*\/[^/]+$/.test(text) ? `#/${encode(text)}` : `#?${encodeURIComponent(host ?? text)}`;
+  const list = location.hash[1] === "*" ? "*" : "?";
+  location.hash = /^[A-Z]\w+\/[^/]*\/[^/]+$/.test(text) ? `#/${encode(text)}` : `#${list}${encodeURIComponent(host ?? text)}`;
 });
 enter();

@@ -131,6 +131,13 @@ function troubleSection({ troubles, troubled }) {
     firstFew(troubles, "object", "objects", (some) => el("ul", {}, some.map((object) => objectItem(object)))));
 }
 
+function rolloutSection({ fleets }) {
+  const item = ({ name, rollout }) => el("li", { "data-key": name }, link(`ProxyFleet/${name}`),
+    badge(ROLLOUTS[rollout.state]?.tone ?? (rollout.state === "complete" ? "good" : "warn"), rollout.state.replace("_", " ")), note(rollout.message));
+  const changed = fleets.filter((fleet) => fleet.rollout);
+  return changed.length > 0 && section("Rollouts", firstFew(changed, "rollout", "rollouts", (some) => el("ul", {}, some.map(item))));
+}
+
 const changeTitle = ({ object, action, manager }) => `${object} ${action}${manager ? ` by ${manager}` : ""}`;
 
 function changeList(changes) {
@@ -192,8 +199,24 @@ export function overview(response) {
   const isHealthy = ({ agents }) => agents.length > 0 && agents.every((agent) => agent.state === "current");
   const fleets = response.fleets.toSorted((a, b) => isHealthy(a) - isHealthy(b));
   const [lag, ofFleets] = [lagSection(response), firstFew(fleets, "fleet", "fleets", (some) => some.map(fleetSection))];
-  const sections = [troubleSection(response), backendSection(response), ...(fleets.every(isHealthy) ? [lag, ...ofFleets] : [...ofFleets, lag]), about];
+  const sections = [troubleSection(response), backendSection(response), rolloutSection(response), ...(fleets.every(isHealthy) ? [lag, ...ofFleets] : [...ofFleets, lag]), about];
   return { banner: overallBanner(response), sections: sections.filter(Boolean) };
+}
+
+/** Renders `GET /v1/routes`, with one table per host. */
+export function routes({ routes: all, truncated }) {
+  if (all.length === 0) return { banner: { tone: "warn", title: "No route matches", detail: "Enter a host or part of a name." }, sections: [] };
+  const state = ({ path, live_for_ms: ms }) => (!path ? badge("bad", "not served") : ms === undefined ? badge("bad", "not live") : duration(ms));
+  const row = (route) => ({
+    key: `${route.object} ${route.path}`,
+    cells: [route.path || "–", route.backend || "–", route.endpoints === 0 ? badge("bad", "0") : route.endpoints ?? "–", route.policies.join(", ") || "–", state(route), link(route.object)],
+  });
+  const columns = ["Path", "Backend", "Ready endpoints", "Policies", "Live for", "Object"];
+  const hosts = [...Map.groupBy(all, (route) => route.host || "*")];
+  return {
+    banner: { tone: "", title: `${count(all.length, "route", "routes")} on ${count(hosts.length, "host", "hosts")}`, detail: truncated ? "There are more. Search for a host or part of a name." : "" },
+    sections: hosts.map(([host, some]) => section(host, table(`Routes of ${host}`, columns, some.map(row)))),
+  };
 }
 
 /** Renders `GET /v1/search?q=TEXT`. */

@@ -6,49 +6,35 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
 use http::{StatusCode, Uri};
+use status::ChangeRecord;
 
-use super::{Api, SYNCING, blocking, failure, json};
+use super::{Api, blocking, failure, json, limit, parameter};
 use crate::changes::preview::preview;
 use crate::pipeline::Stopped;
-use crate::report::Report;
 use crate::report::history::Query;
 
 /// The maximum size of the manifests of a preview.
 const MANIFEST_BYTES_MAX: usize = 16 << 20;
 
-fn parameter(uri: &Uri, name: &str) -> Option<String> {
-    let mut pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-    pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
-}
-
-impl Api {
-    /// Returns the response of a replica that is not serving agents.
-    fn unless_serving(&self) -> Option<Response> {
-        if !self.status.report.read(Report::leads) {
-            return Some(self.not_leading());
-        }
-        (!self.status.fleets.is_published()).then(|| failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING))
-    }
-}
-
 pub(super) async fn history(State(api): State<Api>, uri: Uri) -> Response {
     if let Some(response) = api.unless_serving() {
         return response;
     }
-    let [fleet, namespace, host, object, limit] =
-        ["fleet", "namespace", "host", "object", "limit"].map(|name| parameter(&uri, name));
+    blocking(move || json(StatusCode::OK, &changes(&api, &query(&uri), limit(&uri)))).await
+}
+
+pub(super) fn query(uri: &Uri) -> Query {
+    let [fleet, namespace, host, object] = ["fleet", "namespace", "host", "object"].map(|name| parameter(uri, name));
     let host = host.map(|host| host.split(':').next().unwrap_or_default().to_ascii_lowercase());
-    let query = Query { fleet, namespace, host, object };
-    let limit = limit.and_then(|limit| limit.parse().ok()).unwrap_or(usize::MAX);
-    blocking(move || {
-        let shared = &api.status.report;
-        let changes = shared.update(|report| {
-            report.check_history(shared.now_us());
-            report.changes(&query, limit, shared.now_us())
-        });
-        json(StatusCode::OK, &changes)
+    Query { fleet, namespace, host, object }
+}
+
+pub(super) fn changes(api: &Api, query: &Query, limit: usize) -> Vec<ChangeRecord> {
+    let shared = &api.status.report;
+    shared.update(|report| {
+        report.check_history(shared.now_us());
+        report.changes(query, limit, shared.now_us())
     })
-    .await
 }
 
 pub(super) async fn promote(State(api): State<Api>, uri: Uri) -> Result<Response, Stopped> {

@@ -39,6 +39,9 @@ pub struct ExplainArguments {
     /// With --dir: assume that the controller orders certificates with ACME and has none yet.
     #[arg(long, requires = "dir")]
     pub acme: bool,
+    /// Your namespace, if you are no administrator [default: the namespace of the context].
+    #[arg(short, long, value_name = "NS", value_parser = super::reference::name)]
+    pub namespace: Option<String>,
     /// Output format; `wide` lists every endpoint, route, warning and proxy.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,

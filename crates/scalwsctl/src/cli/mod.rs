@@ -16,7 +16,7 @@ pub use explain::ExplainArguments;
 pub use migrate::{MigrateArguments, TargetApi};
 pub use query::{
     AgentsArguments, CheckArguments, DiffArguments, DumpArguments, Format, HistoryArguments, HostsArguments,
-    Namespaces, PromoteArguments, StatusArguments, TargetArguments, WaitArguments, WhyArguments,
+    Namespaces, PromoteArguments, RoutesArguments, StatusArguments, TargetArguments, WaitArguments, WhyArguments,
 };
 
 /// The parsed command line.
@@ -30,6 +30,9 @@ pub use query::{
   scalwsctl why ingress/web -n shop    show where an object is live
   scalwsctl explain shop.example/cart  show how a request is routed
   scalwsctl up examples/shop --echo    serve a directory without a cluster
+
+Application teams can run wait, why, explain, history and routes for their namespace.
+With a link named kubectl-scalws on the PATH, this is also `kubectl scalws`.
 
 Exit codes: 0 success, 1 failure or negative result, 2 invalid arguments or ambiguous target,
 3 updates are paused until `scalwsctl confirm`, 4 `why`, `explain`, `check` or `migrate` was inconclusive."
@@ -96,6 +99,13 @@ Exit codes: 0 forwarded, redirected or a CORS preflight, 1 the proxy rejects som
 4 the controller is unreachable, the configuration is not live on every proxy, or it may be stale."
     )]
     Explain(Box<ExplainArguments>),
+    /// List the routes with their backends, ready endpoints and policies, and since when they are live.
+    #[command(after_help = "Examples:
+  scalwsctl routes -n shop
+  scalwsctl routes shop.example.com -o json
+
+Exit codes: 0 success, 1 the controller is unreachable.")]
+    Routes(RoutesArguments),
     /// Show what changed, when, by which field manager, and when it was live.
     #[command(
         after_help = "Each controller replica keeps the latest 2,000 changes in memory. This is not an audit log.

@@ -34,7 +34,7 @@ pub struct Namespaces {
     /// Limit to this namespace.
     #[arg(short, long, value_name = "NS", value_parser = reference::name)]
     pub namespace: Option<String>,
-    /// Include all namespaces. This is the default, regardless of the context's namespace.
+    /// Include all namespaces. For administrators this is the default, regardless of the context's namespace.
     #[arg(short = 'A', long, conflicts_with = "namespace")]
     pub all_namespaces: bool,
 }
@@ -85,7 +85,7 @@ pub struct WaitArguments {
     /// no object matches.
     #[arg(long)]
     pub strict: bool,
-    /// Also wait until every host that uses ACME has its first certificate.
+    /// Also wait until every host has its certificate, from ACME or in the Secret that it names.
     #[arg(long)]
     pub certificates: bool,
     /// Also wait until there are at least N agents.
@@ -135,6 +135,26 @@ pub struct HostsArguments {
     #[arg(long, conflicts_with_all = ["output", "namespace"])]
     pub pin: bool,
     /// Output format; `wide` lists every waiting claim.
+    #[arg(short, long, value_enum, default_value_t)]
+    pub output: Format,
+    /// The controller to query.
+    #[command(flatten)]
+    pub target: TargetArguments,
+}
+
+/// Arguments of `scalwsctl routes`.
+#[derive(Debug, Args)]
+pub struct RoutesArguments {
+    /// Show only the objects whose name or host contains this text.
+    #[arg(value_name = "TEXT")]
+    pub text: Option<String>,
+    /// The namespaces to show.
+    #[command(flatten)]
+    pub namespaces: Namespaces,
+    /// Show at most N routes.
+    #[arg(long, value_name = "N", default_value_t = 1000)]
+    pub limit: usize,
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
     /// The controller to query.

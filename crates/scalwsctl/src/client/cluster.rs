@@ -160,11 +160,26 @@ impl Cluster {
     /// # Errors
     /// See [`Cluster::read`].
     pub async fn allows(&self, spec: Value) -> Result<bool, ClientError> {
-        let request = Request::post("/apis/authorization.k8s.io/v1/subjectaccessreviews")
+        Ok(self.create("/apis/authorization.k8s.io/v1/subjectaccessreviews", spec).await?["status"]["allowed"] == true)
+    }
+
+    /// Posts a review or a request with this `spec`, and returns the result.
+    pub(super) async fn create(&self, path: &str, spec: Value) -> Result<Value, ClientError> {
+        let request = Request::post(path)
             .header(header::CONTENT_TYPE, "application/json")
             .body(serde_json::json!({ "spec": spec }).to_string().into_bytes())
             .map_err(invalid_request)?;
-        Ok(self.call_api(self.client.request::<Value>(request)).await?["status"]["allowed"] == true)
+        self.call_api(self.client.request(request)).await
+    }
+
+    pub(super) fn client(&self) -> Client {
+        self.client.clone()
+    }
+
+    /// Returns the namespace of the controller, or the most likely one if the user may not look for it.
+    pub(super) async fn presumed_namespace(&self) -> &str {
+        let found = self.installation().await.ok().map(|installation| installation.namespace.as_str());
+        found.or(self.controller_namespace.as_deref()).unwrap_or(DEFAULT_NAMESPACE)
     }
 
     async fn call_api<T>(&self, call: impl Future<Output = kube::Result<T>>) -> Result<T, ClientError> {

@@ -5,6 +5,7 @@ mod connection;
 mod local;
 mod no_leader;
 mod target;
+mod tenant;
 
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use tokio::time::Instant;
 pub use connection::{Connection, Response};
 use no_leader::NoLeader;
 pub use target::Target;
+use tenant::TenantApi;
 
 use crate::output::{print_note, sanitize};
 
@@ -58,18 +60,35 @@ fn timed_out(who: &str, limit: Duration) -> ClientError {
 pub struct Controller {
     target: Target,
     /// Reused, because every port forward adds an audit log entry.
-    connection: Option<Connection>,
+    connection: Option<Channel>,
     /// The pod last connected to; empty outside a cluster.
     pod: Option<String>,
     is_announced: bool,
     /// The cause that was announced last.
     no_leader: Option<NoLeader>,
+    /// The namespace whose tenant API to use if the user is no administrator.
+    namespace: Option<String>,
+    is_tenant: bool,
+}
+
+/// A way to send requests.
+pub(crate) enum Channel {
+    Admin(Connection),
+    Tenant(TenantApi),
 }
 
 impl Controller {
     /// Creates a client that connects on the first request.
     pub fn at(target: Target) -> Controller {
-        Controller { target, connection: None, pod: None, is_announced: false, no_leader: None }
+        Controller {
+            target,
+            connection: None,
+            pod: None,
+            is_announced: false,
+            no_leader: None,
+            namespace: None,
+            is_tenant: false,
+        }
     }
 
     /// Creates a client that also prints to stderr whenever the leader changes or is missing.
@@ -77,8 +96,18 @@ impl Controller {
         Controller { is_announced: true, ..Controller::at(target) }
     }
 
+    /// Falls back to the tenant API of a namespace, by default that of the context, if the user is no administrator.
+    pub fn or_tenant(self, namespace: Option<&str>) -> Controller {
+        Controller { namespace: Some(namespace.unwrap_or(self.target.default_namespace()).to_owned()), ..self }
+    }
+
     /// Returns the target and its leader, for display.
     pub fn source(&self) -> String {
+        if self.is_tenant
+            && let Some(namespace) = &self.namespace
+        {
+            return sanitize(&format!("{}, namespace {namespace} only", self.target));
+        }
         match self.pod.as_deref() {
             None | Some("") => sanitize(&self.target.to_string()),
             Some(pod) => sanitize(&format!("{}, leader {pod}", self.target)),
@@ -91,16 +120,21 @@ impl Controller {
     }
 
     /// Takes or opens the connection. Moving it out ensures that it is not reused after a canceled request.
-    pub(crate) async fn take_connection(&mut self) -> Result<Connection, ClientError> {
+    pub(crate) async fn take_channel(&mut self) -> Result<Channel, ClientError> {
         if let Some(connection) = self.connection.take() {
             return Ok(connection);
         }
         let (connection, pod) = match &self.target {
-            Target::Up(state) => (local::up(state).await?, String::new()),
-            Target::Socket(socket) => (local::socket(socket).await?, String::new()),
-            Target::Cluster(cluster) => match cluster.forward_to_leader().await {
-                Ok(connected) => connected,
-                Err(error) => return Err(self.diagnose(error, false).await),
+            Target::Up(state) => (Channel::Admin(local::up(state).await?), String::new()),
+            Target::Socket(socket) => (Channel::Admin(local::socket(socket).await?), String::new()),
+            Target::Cluster(cluster) => match (cluster.forward_to_leader().await, &self.namespace) {
+                (Ok((connection, pod)), _) => (Channel::Admin(connection), pod),
+                (Err(denied @ ClientError::Forbidden(_)), Some(namespace)) => {
+                    let api = TenantApi::open(cluster, namespace).await?.ok_or(denied)?;
+                    self.is_tenant = true;
+                    (Channel::Tenant(api), String::new())
+                }
+                (Err(error), _) => return Err(self.diagnose(error, false).await),
             },
         };
         if self.pod.replace(pod) != self.pod && self.is_announced {
@@ -130,14 +164,14 @@ impl Controller {
     /// # Errors
     /// Fails if the controller is unreachable, or returns 421 or 503.
     pub async fn send(&mut self, method: Method, path: &str, body: Vec<u8>) -> Result<Response, ClientError> {
-        let mut connection = self.take_connection().await?;
-        let sent = connection.send(method, path, body);
-        let response = match (&self.target, &self.pod) {
-            (Target::Cluster(cluster), Some(pod)) => tokio::select! {
-                response = sent => response,
+        let mut connection = self.take_channel().await?;
+        let response = match (&mut connection, &self.target, &self.pod) {
+            (Channel::Tenant(api), ..) => api.send(method, path, body).await,
+            (Channel::Admin(connection), Target::Cluster(cluster), Some(pod)) => tokio::select! {
+                response = connection.send(method, path, body) => response,
                 error = cluster.leader_changed(pod) => Err(error),
             },
-            _ => sent.await,
+            (Channel::Admin(connection), ..) => connection.send(method, path, body).await,
         };
         match response {
             Ok(response) if response.is_transient() => {
@@ -210,7 +244,7 @@ impl Controller {
     /// Fails like [`Controller::send`], and on an unexpected status.
     pub async fn wait(&mut self, mut request: WaitRequest, end: Instant) -> Result<WaitResponse, ClientError> {
         // Connect first, so that the remaining time is accurate.
-        self.connection = Some(self.take_connection().await?);
+        self.connection = Some(self.take_channel().await?);
         if let Target::Up(state) = &self.target {
             let up = local::up_file(state)?;
             request.replicas = request.replicas.max(up.replicas.into());

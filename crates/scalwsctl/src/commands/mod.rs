@@ -13,6 +13,7 @@ mod hosts;
 mod join_token;
 mod lint;
 mod promote;
+mod routes;
 mod status;
 mod top;
 mod wait;
@@ -46,6 +47,9 @@ pub fn run(arguments: Arguments) -> ExitCode {
         }
         Command::Hosts(arguments) => {
             run_with_target(&arguments.target, FAILED, async |at| hosts::run(at, arguments).await)
+        }
+        Command::Routes(arguments) => {
+            run_with_target(&arguments.target, FAILED, async |at| routes::run(at, arguments).await)
         }
         Command::History(arguments) => {
             run_with_target(&arguments.target, FAILED, async |at| history::run(at, arguments).await)
@@ -110,7 +114,8 @@ fn run_with_target(
         print_error(&sanitize(&format!("{error:#}")));
         match (error.downcast_ref(), &target) {
             (Some(ClientError::Forbidden(_)), _) => print_note(
-                "An administrator can bind you to the chart's Role (scalws-operator). Pass \
+                "An administrator can bind you to the chart's Role (scalws-operator). Without it, wait, why, explain, \
+                 history and routes work for one namespace in which you have the role `edit`. Pass \
                  --controller-namespace unless it is scalws-system.",
             ),
             (Some(ClientError::Transient(_)), Target::Cluster(_)) => {

@@ -16,6 +16,8 @@ use crate::output::{Paint, columns, count, objects, print_error, print_note, san
 const MIN_RETRY_TIME: Duration = Duration::from_millis(250);
 /// The interval at which a long wait looks for rollouts.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of warnings that are printed, unless the output is wide.
+const WARNINGS_MAX: usize = 10;
 /// How far past the deadline a response may arrive.
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -28,6 +30,9 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
         }
     };
     let mut controller = Controller::announced(target.clone());
+    if !arguments.namespaces.all_namespaces {
+        controller = controller.or_tenant(request.namespace.as_deref());
+    }
     let response = tokio::select! {
         response = final_response(&mut controller, request, arguments) => response?,
         never = report_rollouts(target) => match never {},
@@ -35,6 +40,11 @@ pub(super) async fn run(target: &Target, arguments: &WaitArguments) -> Result<u8
     let is_decided = response.paused.is_some() || !response.rolled_back.is_empty();
     if response.live && !is_decided || matches!(arguments.output, Format::Json | Format::Yaml) {
         show(arguments.output, &response, |wide, paint| render_result(&response, wide, paint))?;
+    }
+    for warning in
+        response.warnings.iter().take(if arguments.output == Format::Wide { usize::MAX } else { WARNINGS_MAX })
+    {
+        print_note(&sanitize(&format!("warning: {warning}")));
     }
     if let Some(why) = &response.paused {
         let what = if response.live { "a deletion is paused" } else { "updates are paused" };
@@ -72,7 +82,11 @@ async fn report_rollouts(target: &Target) -> std::convert::Infallible {
     let mut printed = std::collections::BTreeSet::new();
     loop {
         tokio::time::sleep(PROGRESS_INTERVAL).await;
-        for fleet in controller.overview().await.map(|overview| overview.fleets).unwrap_or_default() {
+        let fleets = match controller.overview().await {
+            Err(ClientError::Forbidden(_)) => std::future::pending().await,
+            overview => overview.map(|overview| overview.fleets).unwrap_or_default(),
+        };
+        for fleet in fleets {
             let Some(rollout) = fleet.rollout.filter(|rollout| rollout.state == RolloutState::Trying) else { continue };
             let note = sanitize(&format!("ProxyFleet {}: {}", fleet.name, rollout.message));
             if printed.insert(note.clone()) {

@@ -24,7 +24,8 @@ pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8>
             return Ok(USAGE);
         }
     };
-    let mut controller = Controller::announced(target.clone());
+    let mut controller = Controller::announced(target.clone())
+        .or_tenant(Some(status::namespace_of(&object)).filter(|it| !it.is_empty()));
     let Some(mut why) = fetch(&mut controller, &object).await? else { return Ok(FAILED) };
     // An older controller has no history.
     let query = [("object", object), ("limit", "3".to_owned())];

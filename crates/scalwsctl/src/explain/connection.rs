@@ -5,6 +5,7 @@ use config::{
     ListenerProtocol, ObjectRef, RouteAction, State, TypedName, UnknownName,
 };
 use k8s_openapi::jiff::Timestamp;
+use router::Reason;
 use status::display_name;
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
@@ -53,12 +54,11 @@ impl<'a> Explainer<'a> {
             return if self.request.tls { Err(Outcome::closed(self.why_not_served(name))) } else { Ok(false) };
         };
         let what = if host.options == translate::GATEWAY_LISTENER { "a Gateway listener, " } else { "" };
-        self.record(
-            Stage::Host,
-            display_name(&name.domain),
-            origin,
-            format!("{what}owned by namespace {}", host.owner),
-        );
+        let owner = match &*host.owner {
+            status::OTHER_NAMESPACE => "another namespace".to_owned(),
+            owner => format!("namespace {owner}"),
+        };
+        self.record(Stage::Host, display_name(&name.domain), origin, format!("{what}owned by {owner}"));
         match &host.tls {
             _ if !self.request.tls => Ok(false),
             Some(HostTls::Terminate { certificates, fallback, client_auth }) => {
@@ -94,6 +94,10 @@ impl<'a> Explainer<'a> {
     fn certificates(&mut self, names: &[CertificateName], what: &str) -> bool {
         let before = self.steps.len();
         for name in names {
+            if name.namespace == status::OTHER_NAMESPACE {
+                self.record(Stage::Tls, name, &[], what);
+                continue;
+            }
             let (origin, Ok(Body::Certificate(body))) = self.resources.get(Kind::Certificate, name) else { continue };
             let end = body.leaf().ok().and_then(|leaf| Timestamp::from_second(leaf.not_after).ok());
             self.record(Stage::Tls, name, origin, end.map_or(what.to_owned(), |end| format!("{what}, until {end}")));
@@ -122,11 +126,11 @@ impl<'a> Explainer<'a> {
         let (origin, Ok(Body::Host(host))) = self.resources.get(Kind::Host, name) else { return };
         let Some(HostTls::Terminate { client_auth: Some(auth), .. }) = &host.tls else { return };
         if !auth.fail_handshake {
-            self.require_certificate(auth, origin, Outcome::response(400, NO_CERTIFICATE));
+            self.require_certificate(auth, origin, Outcome::response(Reason::ClientCertificate, 400, NO_CERTIFICATE));
         }
         if let Some(subject) = &auth.subject {
             self.record(Stage::Tls, "client subject", origin, format!("must match {subject}"));
-            let otherwise = Outcome::response(403, "the subject does not match");
+            let otherwise = Outcome::response(Reason::ClientCertificate, 403, "the subject does not match");
             self.conditions.push(Condition { any_of: vec![Need::Subject], otherwise });
         }
     }

@@ -1,5 +1,6 @@
 //! Defines the output of `scalwsctl explain -o json`.
 
+use router::Reason;
 use serde::Serialize;
 
 /// How a proxy handles a request.
@@ -59,7 +60,9 @@ pub enum Outcome {
     Response {
         /// The status code.
         status: u16,
-        /// A human-readable reason.
+        /// The reason code, as in the access log.
+        reason: &'static str,
+        /// A human-readable explanation.
         why: String,
     },
     /// The connection is closed without a response.
@@ -70,8 +73,8 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    pub(super) fn response(status: u16, why: impl ToString) -> Outcome {
-        Outcome::Response { status, why: why.to_string() }
+    pub(super) fn response(reason: Reason, status: u16, why: impl ToString) -> Outcome {
+        Outcome::Response { status, reason: reason.code(), why: why.to_string() }
     }
 
     pub(super) fn closed(why: impl ToString) -> Outcome {

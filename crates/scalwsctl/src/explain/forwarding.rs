@@ -4,7 +4,7 @@ use config::{
     Balancing, Body, Canary, CanaryHeader, ErrorPages, ForwardAction, Kind, MemberSource, ObjectRef, PoolBody,
     PoolName, Share, ShareChanges, SubjectAltName, UpstreamProtocol,
 };
-use router::{CanaryDecision, CanaryRule, RequestInfo};
+use router::{CanaryDecision, CanaryRule, Reason, RequestInfo};
 
 use super::{Branch, Explainer, Outcome, Resources, Stage, StepResult};
 use crate::output::count;
@@ -29,8 +29,8 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    fn response(status: u16, why: impl ToString) -> Vec<Self> {
-        vec![Candidate { share: 1.0, pool: Err(Outcome::response(status, why)), changes: None }]
+    fn response(reason: Reason, status: u16, why: impl ToString) -> Vec<Self> {
+        vec![Candidate { share: 1.0, pool: Err(Outcome::response(reason, status, why)), changes: None }]
     }
 }
 
@@ -58,6 +58,9 @@ impl Pool<'_> {
         let Ok(body) = self.body else { return "not live".to_owned() };
         let members = match &body.members {
             MemberSource::Set(_) => count(self.endpoints.len(), "endpoint"),
+            MemberSource::Dns { host, .. } if host.starts_with(status::OTHER_NAMESPACE) => {
+                "the endpoints of another namespace are not shown".to_owned()
+            }
             MemberSource::Dns { .. } => "resolved by the proxy".to_owned(),
         };
         let tls = match &body.tls {
@@ -141,8 +144,8 @@ impl<'a> Explainer<'a> {
             Ok(Ok(CanaryDecision::Main)) => 0.0,
             Ok(Ok(CanaryDecision::Canary)) => 1.0,
             Ok(Ok(CanaryDecision::Weighted { weight, total })) => f64::from(weight) / f64::from(total),
-            Ok(Err(why)) => return Candidate::response(400, why.to_string()),
-            Err(why) => return Candidate::response(503, why),
+            Ok(Err(why)) => return Candidate::response(Reason::RegexBudget, 400, why.to_string()),
+            Err(why) => return Candidate::response(Reason::NotLive, 503, why),
         };
         if pool.endpoints.is_empty() {
             return candidates;
@@ -166,12 +169,17 @@ impl<'a> Explainer<'a> {
         let weight = |(Share::Pool { weight, .. } | Share::Status { weight, .. }): &Share| f64::from(*weight);
         let total: f64 = action.shares.iter().map(weight).sum();
         if total <= 0.0 {
-            return Candidate::response(500, "all backends have weight 0");
+            return Candidate::response(Reason::NoBackend, 500, "all backends have weight 0");
         }
         let mut candidate = |share: &Share| match share {
-            Share::Status { status, .. } => Err(Outcome::response(*status, "the route has no usable backend")),
+            Share::Status { status, .. } => {
+                Err(Outcome::response(Reason::NoBackend, *status, "the route has no usable backend"))
+            }
             Share::Pool { name, .. } => match self.pool(Stage::Pool, name, &balancing(&action.options.balancing)) {
-                pool if pool.endpoints.is_empty() => Err(Outcome::response(503, pool.unavailable_reason())),
+                pool if pool.endpoints.is_empty() => {
+                    let reason = if pool.body.is_ok() { Reason::NoEndpoints } else { Reason::NoBackend };
+                    Err(Outcome::response(reason, 503, pool.unavailable_reason()))
+                }
                 pool => Ok(pool),
             },
         };
@@ -194,7 +202,11 @@ impl<'a> Explainer<'a> {
 fn check_body_size(action: &ForwardAction, length: Option<u64>) -> StepResult {
     let limit = action.options.body_limit();
     if length > Some(limit) {
-        return Err(Outcome::response(413, format!("the body exceeds the route's limit of {limit} bytes")));
+        return Err(Outcome::response(
+            Reason::BodyTooLarge,
+            413,
+            format!("the body exceeds the route's limit of {limit} bytes"),
+        ));
     }
     Ok(())
 }
@@ -209,10 +221,10 @@ fn upstream(
     let options = &action.options;
     let path = changes.and_then(|it| it.path.as_ref()).or(action.path.as_ref());
     let target = router::upstream_target(path, options.query.as_ref(), info, covered)
-        .map_err(|why| Outcome::response(400, format!("after the rewrite: {why}")))?;
+        .map_err(|why| Outcome::response(Reason::BadRequest, 400, format!("after the rewrite: {why}")))?;
     let of_share = changes.and_then(|it| it.host.as_deref());
     let host = router::upstream_host(of_share, options.computed_host(), action.host.as_deref(), info)
-        .map_err(|why| Outcome::response(400, format!("invalid upstream Host: {why}")))?;
+        .map_err(|why| Outcome::response(Reason::BadRequest, 400, format!("invalid upstream Host: {why}")))?;
     Ok((host.as_deref().unwrap_or(info.authority).to_owned(), target.unwrap_or_else(|| info.target.to_owned())))
 }
 

@@ -16,6 +16,7 @@ use std::net::IpAddr;
 use config::{Action, ListenerBody, ListenerName, ObjectRef, RouteAction, Transport};
 use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
+use router::Reason;
 use router::subrequest::Subrequest;
 use router::{CheckedRequest, EarlyResponse, Hop, MatchBudget, RequestInfo, TrustedProxies, redirect};
 
@@ -59,7 +60,7 @@ impl From<EarlyResponse> for Outcome {
         let status = early.status().as_u16();
         match early.location() {
             Some(location) => Outcome::Redirect { status, location: location.to_owned() },
-            None => Outcome::response(status, early),
+            None => Outcome::response(early.reason(), status, early),
         }
     }
 }
@@ -88,7 +89,8 @@ struct Explainer<'a> {
 impl<'a> Explainer<'a> {
     fn all(&mut self) -> StepResult<Vec<Branch>> {
         let Request { method, authority, target, headers, .. } = self.request;
-        let (host, port) = router::authority(authority).map_err(|why| Outcome::response(400, why))?;
+        let (host, port) =
+            router::authority(authority).map_err(|why| Outcome::response(Reason::BadRequest, 400, why))?;
         if let Some(transport) = self.request.raw {
             return self.raw(transport, port);
         }
@@ -101,7 +103,7 @@ impl<'a> Explainer<'a> {
             return self.stream_route(table);
         }
         if method == "CONNECT" {
-            return Err(Outcome::response(405, "CONNECT is not supported"));
+            return Err(Outcome::response(Reason::BadRequest, 405, "CONNECT is not supported"));
         }
         let budget = &MatchBudget::default();
         let (matched, route) = self.route(table.as_ref(), &host, budget)?;
@@ -135,8 +137,8 @@ impl<'a> Explainer<'a> {
                 Outcome::Redirect { status: to.status, location: redirect::location(to, info, covered, port) }
             }
             Action::RedirectTo { status, url } => Outcome::Redirect { status: *status, location: info.url(url) },
-            Action::Respond(status) => Outcome::response(*status, "the route has no usable backend"),
-            Action::Stream(_) => Outcome::response(421, "the route takes no HTTP requests"),
+            Action::Respond(status) => Outcome::response(Reason::NoBackend, *status, "the route has no usable backend"),
+            Action::Stream(_) => Outcome::response(Reason::Misdirected, 421, "the route takes no HTTP requests"),
         };
         outcome.always()
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use config::{ExternalAuth, Jwks, Jwt, Kind, Network, ObjectRef, PolicyBody, RouteAction};
-use router::{Check, CheckedRequest, EarlyResponse, Networks, Pending, RequestInfo, cors};
+use router::{Check, CheckedRequest, EarlyResponse, Networks, Pending, Reason, RequestInfo, cors};
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
 use crate::output::count;
@@ -37,7 +37,7 @@ impl<'a> Explainer<'a> {
                     }
                 }
             }
-            let forbidden = |why: String| Outcome::response(403, why);
+            let forbidden = |why: String| Outcome::response(Reason::Address, 403, why);
             match result {
                 Ok(None) => {}
                 Ok(Some(Pending::Limits(at))) => self.limits(policies[at], info.client),
@@ -50,7 +50,7 @@ impl<'a> Explainer<'a> {
                 }
                 Err(early @ EarlyResponse::PolicyNotLive) => {
                     let why = live.err().unwrap_or_else(|| early.to_string());
-                    return Err(Outcome::response(early.status().as_u16(), why));
+                    return Err(Outcome::response(early.reason(), early.status().as_u16(), why));
                 }
                 Err(early) => return Err(early.into()),
             }
@@ -129,7 +129,8 @@ impl<'a> Explainer<'a> {
             limits.rates.iter().map(|rate| format!("{} in {} s (burst {})", rate.requests, rate.seconds, rate.burst));
         let all: Vec<_> = rates.chain(limits.concurrent.map(|limit| format!("{limit} concurrent"))).collect();
         self.record(Stage::Policy, "limits", origin, format!("{}, per client address and proxy", all.join(", ")));
-        let otherwise = Outcome::response(limits.status, "limit exceeded");
+        let reason = if limits.rates.is_empty() { Reason::Concurrent } else { Reason::Rate };
+        let otherwise = Outcome::response(reason, limits.status, "limit exceeded");
         self.conditions.push(Condition { any_of: vec![Need::WithinLimits], otherwise });
     }
 
@@ -158,7 +159,7 @@ impl<'a> Explainer<'a> {
             self.record(Stage::Policy, "basic auth", origin, format!("realm {:?}", basic.realm));
             Condition {
                 any_of: vec![Need::Password],
-                otherwise: Outcome::response(401, "missing or invalid credentials"),
+                otherwise: Outcome::response(Reason::Basic, 401, "missing or invalid credentials"),
             }
         });
         let token = body.jwt.as_ref().map(|jwt| self.jwt(jwt, origin));
@@ -191,7 +192,10 @@ impl<'a> Explainer<'a> {
         let mut detail = format!("issuer {}, audience {}, keys from {keys}", jwt.issuer, jwt.audiences.join(" or "));
         detail.extend(jwt.claim_headers.iter().map(|(claim, header)| format!("; {claim} sets {header}")));
         self.record(Stage::Policy, "JWT", origin, detail);
-        Condition { any_of: vec![Need::Token], otherwise: Outcome::response(401, "missing or invalid bearer token") }
+        Condition {
+            any_of: vec![Need::Token],
+            otherwise: Outcome::response(Reason::Jwt, 401, "missing or invalid bearer token"),
+        }
     }
 
     fn external(
@@ -206,11 +210,15 @@ impl<'a> Explainer<'a> {
         let detail = format!("calls {service}; {denial} is forwarded and a failure returns 500");
         self.record(Stage::Policy, "external auth", origin, detail);
         if let Some(pool) = pool.filter(|pool| pool.endpoints.is_empty()) {
-            return Err(Outcome::response(500, format!("the authentication service {}", pool.unavailable_reason())));
+            return Err(Outcome::response(
+                Reason::ExternalError,
+                500,
+                format!("the authentication service {}", pool.unavailable_reason()),
+            ));
         }
         let otherwise = match &external.signin {
             Some(url) => Outcome::Redirect { status: 302, location: info.url(url) },
-            None => Outcome::response(401, "denied by the authentication service"),
+            None => Outcome::response(Reason::External, 401, "denied by the authentication service"),
         };
         Ok(Condition { any_of: vec![Need::Approval], otherwise })
     }

@@ -6,7 +6,7 @@ use config::{
     ACME_CHALLENGE_PATH, Claims, Domain, HostBody, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName,
     ValueMatch,
 };
-use router::{Access, Change, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute};
+use router::{Access, Change, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Reason};
 use status::display_name;
 
 use super::{Explainer, MatchedHost, Outcome, Router, Stage, StepResult};
@@ -63,7 +63,7 @@ impl<'a> Explainer<'a> {
                 (EarlyResponse::NoRoute, Some(host)) => no_match_message(host, path, &self.matches(host, name)),
                 _ => early.to_string(),
             };
-            Outcome::response(early.status().as_u16(), why)
+            Outcome::response(early.reason(), early.status().as_u16(), why)
         })?;
         let found = &matched.found;
         self.record_matches(matched.host.name(), name, found, &matched.path);
@@ -74,7 +74,7 @@ impl<'a> Explainer<'a> {
                 (_, Err(why)) => format!("the route is refused but still claims its path: {why}"),
             },
         };
-        Err(Outcome::response(EarlyResponse::RouteNotLive.status().as_u16(), why))
+        Err(Outcome::response(Reason::NotLive, EarlyResponse::RouteNotLive.status().as_u16(), why))
     }
 
     /// Records the match that wins and those that it outranks. `path` must be normalized.

@@ -9,7 +9,7 @@ use status::Overview;
 
 use super::rbac;
 use crate::client::cluster::{CHART_SELECTOR, Cluster, Installation, text};
-use crate::client::{ClientError, Connection, Controller, Response, Target, with_timeout};
+use crate::client::{Channel, ClientError, Connection, Controller, Response, Target, with_timeout};
 
 /// The result of one lookup.
 pub(crate) type Fetched<T> = Result<T, ClientError>;
@@ -73,7 +73,7 @@ impl Snapshot {
             let names = running.map(|pod| text(&pod["metadata"]["name"]));
             let requests = names.map(async |name| (name.to_owned(), replica(cluster.forward(name).await).await));
             snapshot.replicas = join_all(requests).await;
-        } else if let Ok(connection) = controller.take_connection().await {
+        } else if let Ok(Channel::Admin(connection)) = controller.take_channel().await {
             snapshot.replicas = vec![("controller".to_owned(), replica(Ok(connection)).await)];
         }
         snapshot.overview = Some(with_timeout("the leader", controller.overview()).await);

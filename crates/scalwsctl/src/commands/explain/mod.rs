@@ -12,7 +12,7 @@ use serde::Serialize;
 use status::{AgentLiveness, Excerpts, ObjectStatus, Why, hostnames_admit};
 use translate::{Object, Served, Settings};
 
-use super::{lint, run_with_target};
+use super::{lint, run_with_target, suggestion};
 use crate::cli::{ACME_NAMESPACE, ExplainArguments};
 use crate::client::{Controller, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
@@ -37,6 +37,9 @@ struct Report {
     /// Why the input may be stale or incomplete.
     #[serde(skip_serializing_if = "Option::is_none")]
     stale_reason: Option<String>,
+    /// Set if the routes and policies of all other namespaces were left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    namespace: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -89,10 +92,21 @@ fn admits(object: &Object, host: &str) -> bool {
 }
 
 async fn from_controller(target: &Target, arguments: &ExplainArguments) -> Result<u8> {
-    let mut controller = Controller::announced(target.clone());
+    let mut controller = Controller::announced(target.clone()).or_tenant(arguments.namespace.as_deref());
     // Send only the host, because the path and headers may contain credentials.
     let path = format!("/v1/hosts/{}", host(arguments)?);
-    let Excerpts { fleets, stale_reason } = controller.with_retries(async |at| at.get(&path).await).await?.read()?;
+    let Excerpts { fleets, stale_reason, namespace } =
+        controller.with_retries(async |at| at.get(&path).await).await?.read()?;
+    if fleets.is_empty()
+        && let Some(namespace) = &namespace
+    {
+        let list = suggestion(&format!("routes -n {namespace}"), target);
+        print_error(&sanitize(&format!(
+            "nothing of namespace {namespace} is served on {}; see `{list}`",
+            host(arguments)?
+        )));
+        return Ok(FAILED);
+    }
     let up = if let Target::Up(state) = target { UpFile::read(state)? } else { None };
     let loaded = fleets.iter().map(|excerpt| {
         let mut resources = Resources::of_excerpt(excerpt)?;
@@ -103,6 +117,7 @@ async fn from_controller(target: &Target, arguments: &ExplainArguments) -> Resul
     let excerpt = fleets.into_iter().find(|excerpt| excerpt.fleet == report.fleet).unwrap_or_default();
     report.agents = Some(excerpt.agents);
     report.stale_reason = stale_reason;
+    report.namespace = namespace;
     for object in report.related_objects(excerpt.refused_routes) {
         let path = format!("/v1/objects/{object}");
         let reply = controller.with_retries(async |at| at.send(Method::GET, &path, Vec::new()).await).await?;
@@ -157,7 +172,7 @@ impl Report {
         let explanation = explain(&resources, &request);
         let warnings = Vec::new();
         let refused = Vec::new();
-        Ok(Some(Report { fleet, explanation, warnings, refused, agents: None, stale_reason: None }))
+        Ok(Some(Report { fleet, explanation, warnings, refused, agents: None, stale_reason: None, namespace: None }))
     }
 
     /// Returns the objects whose warnings may explain the outcome.
@@ -256,7 +271,8 @@ mod tests {
                 target,
             };
             let outcomes = explain(&resources, &request).outcomes;
-            let expected = Outcome::Response { status: 400, why: router::OverBudget.to_string() };
+            let expected =
+                Outcome::Response { status: 400, reason: "regex_budget", why: router::OverBudget.to_string() };
             assert_eq!(Vec::from_iter(outcomes.iter().map(|one| &one.outcome)), [&expected], "{objects:?}");
         }
     }

@@ -33,6 +33,12 @@ pub(super) fn render(report: &Report, request_line: &str, wide: bool, paint: Pai
             .as_ref()
             .map(|stale_reason| format!("{}: {}\n", paint.warn("UNCERTAIN"), sanitize(stale_reason))),
     );
+    if let Some(namespace) = &report.namespace {
+        let note = format!(
+            "Only namespace {namespace} is considered. The fleet and other namespaces may add routes and policies."
+        );
+        out += &format!("{}\n", paint.warn(&sanitize(&note)));
+    }
     out
 }
 
@@ -57,7 +63,7 @@ fn sentence(outcome: &Outcome, wide: bool) -> String {
         }
         Outcome::Stream { pool, endpoints } => format!("is forwarded to {pool} ({})", listed(endpoints)),
         Outcome::Redirect { status, location } => format!("gets {status} to {location}"),
-        Outcome::Response { status, why } => format!("gets {status}: {why}"),
+        Outcome::Response { status, reason, why } => format!("gets {status}: {why} [{reason}]"),
         Outcome::Closed { why } => format!("gets no response: {why}"),
     }
 }
@@ -73,7 +79,7 @@ fn condition(Condition { any_of, otherwise }: &Condition) -> String {
         Need::Approval => "the authentication service allows it",
     });
     let otherwise = match otherwise {
-        Outcome::Response { status, .. } => format!("gets {status}"),
+        Outcome::Response { status, reason, .. } => format!("gets {status} [{reason}]"),
         other => sentence(other, false),
     };
     format!("if {}; otherwise the request {otherwise}", needs.collect::<Vec<_>>().join(" or "))
@@ -135,12 +141,20 @@ mod tests {
         let warnings = vec![Warning { object: x(), reason: x(), message: x() }];
         let agents = Some(vec![AgentLiveness { agent: x(), why: x(), ..AgentLiveness::default() }]);
         let text = render(
-            &Report { fleet: x(), explanation, warnings, refused: vec![x()], agents, stale_reason: Some(x()) },
+            &Report {
+                fleet: x(),
+                explanation,
+                warnings,
+                refused: vec![x()],
+                agents,
+                namespace: Some(x()),
+                stale_reason: Some(x()),
+            },
             &x(),
             false,
             Paint::plain(),
         );
-        assert_eq!(text.matches(&sanitize(&x())).count(), 17, "{text:?}");
+        assert_eq!(text.matches(&sanitize(&x())).count(), 18, "{text:?}");
         assert!(!text.contains('\x1b') && text.contains("NOT LIVE on 1 of 1 proxies"), "{text:?}");
     }
 }

@@ -227,7 +227,7 @@ fn add_gateway_status(status: &mut ObjectStatus, namespace: &str, draft: &Draft)
     };
     status.conditions = convert(&draft.conditions, None);
     match &gateway.status {
-        GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy => {}
+        GatewayStatus::Class { .. } | GatewayStatus::RoutePolicy(_) => {}
         GatewayStatus::Gateway { listeners, .. } | GatewayStatus::ListenerSet { listeners } => {
             for listener in listeners {
                 let entry = ListenerStatus {

@@ -1,6 +1,6 @@
-//! Issues the webhook's serving certificate from the agents' CA.
+//! Issues the serving certificates of the webhook and the tenant API from the agents' CA.
 //!
-//! It has its own key, only the name of the Service and no `clientAuth` usage, so it can stand in for neither the
+//! Each has its own key, only the name of a Service and no `clientAuth` usage, so it can stand in for neither the
 //! controller nor an agent.
 
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use pki::Ca;
 use push::grpc::tls;
 use rustls::ServerConfig;
 
-use crate::ca::server_certificate::{LIFETIME, is_due};
+use super::server_certificate::{LIFETIME, is_due};
 use crate::source::api_server::Named;
 
-/// The TLS configuration of the webhook, renewed on use.
-pub(super) struct Certificate {
+/// The TLS configuration of one server, renewed on use.
+pub(crate) struct Certificate {
     name: String,
     current: Option<(Arc<ServerConfig>, Arc<Ca>, SystemTime)>,
 }
 
 impl Certificate {
-    pub(super) fn new(Named { namespace, name }: &Named) -> Certificate {
+    pub(crate) fn new(Named { namespace, name }: &Named) -> Certificate {
         Certificate { name: format!("{name}.{namespace}.svc"), current: None }
     }
 
     /// Returns the configuration, after issuing a certificate if one is due or `ca` has changed.
-    pub(super) fn config(&mut self, ca: Arc<Ca>, now: SystemTime) -> anyhow::Result<Arc<ServerConfig>> {
+    pub(crate) fn config(&mut self, ca: Arc<Ca>, now: SystemTime) -> anyhow::Result<Arc<ServerConfig>> {
         if let Some((config, issuer, issued)) = &self.current
             && Arc::ptr_eq(issuer, &ca)
             && !is_due(*issued, now)

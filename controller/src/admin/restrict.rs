@@ -1,0 +1,175 @@
+//! Removes from a response whatever it would tell a tenant about other namespaces.
+//!
+//! An object's conditions and Events stay, because its owner can read them anyway. Other free text can quote any
+//! object, so it is cut or replaced.
+
+use config::{
+    Action, Body, CertificateName, HostTls, Kind, ListenerOptions, Loaded, MemberSource, ResourceId, State, TypedName,
+};
+use status::{
+    AgentLiveness, ChangeRecord, Effect, EffectKind, Lagging, OTHER_NAMESPACE, ObjectStatus, WaitResponse, Why,
+    namespace_of,
+};
+
+use super::wait::NOT_OURS;
+
+pub(super) const STALE: &str = "the controller may be missing changes; an administrator can see why";
+
+pub(super) fn stale_reason(reason: Option<String>) -> Option<String> {
+    reason.map(|_| STALE.to_owned())
+}
+
+/// Returns why a proxy is behind, without the details and the names of resources.
+fn summary(why: &str) -> String {
+    let head = why.split([':', '(']).next().unwrap_or_default().trim_end();
+    if head.contains('/') { "the proxy cannot serve a resource; see the Events" } else { head }.to_owned()
+}
+
+/// Returns whether `namespace/name` is in `namespace`.
+fn is_in(name: &str, namespace: &str) -> bool {
+    name.split('/').next() == Some(namespace)
+}
+
+pub(super) fn agents(agents: &mut [AgentLiveness]) {
+    for agent in agents {
+        agent.node.clear();
+        agent.why = summary(&agent.why);
+    }
+}
+
+fn object(mut object: ObjectStatus, namespace: &str) -> ObjectStatus {
+    object.certificates.retain(|certificate| is_in(&certificate.secret, namespace));
+    if let Some(liveness) = &mut object.liveness {
+        liveness.why = liveness.why.as_deref().map(summary);
+    }
+    // The reason for a route tells whether a Gateway of another namespace exists, and its class.
+    if object.not_ours.is_some() && !object.reference.starts_with("Ingress/") {
+        object.not_ours = Some(NOT_OURS.to_owned());
+    }
+    object
+}
+
+pub(super) fn why(mut why: Why, namespace: &str) -> Why {
+    agents(&mut why.agents);
+    why.backends.retain(|backend| is_in(&backend.service, namespace));
+    Why { object: object(why.object, namespace), stale_reason: stale_reason(why.stale_reason), ..why }
+}
+
+pub(super) fn wait(mut response: WaitResponse, namespace: &str) -> WaitResponse {
+    // Otherwise the entries are about the caller's certificates or ProxyFleets.
+    if !response.generations.is_empty() {
+        let anonymous = |lagging: &Lagging| Lagging { agent: "proxy".to_owned(), why: summary(&lagging.why) };
+        response.lagging = response.lagging.iter().map(anonymous).collect();
+    }
+    let troubles = response.troubles.into_iter().map(|trouble| object(trouble, namespace)).collect();
+    WaitResponse { troubles, generations: Default::default(), left_out: Vec::new(), ..response }
+}
+
+/// Returns a change with its effects on the namespace. A change of another namespace is anonymous, and omitted unless
+/// it has such an effect.
+pub(super) fn change(change: ChangeRecord, namespace: &str) -> Option<ChangeRecord> {
+    let is_own = namespace_of(&change.object) == namespace;
+    let own = change.effects.iter().filter(|effect| namespace_of(&effect.object) == namespace).map(|effect| {
+        let effect = Effect { fleet: String::new(), ..effect.clone() };
+        if is_own && !effect.spans_namespaces {
+            return effect;
+        }
+        let message = "changed; the details involve another namespace or the fleet".to_owned();
+        Effect { kind: EffectKind::Changed, message, ..effect }
+    });
+    let mut effects: Vec<_> = own.collect();
+    let omitted = if effects.len() == change.effects.len() { change.omitted } else { 0 };
+    effects.dedup();
+    if is_own {
+        return Some(ChangeRecord { effects, omitted, fleets: Vec::new(), ..change });
+    }
+    let ChangeRecord { time, age_ms, live_after_ms, .. } = change;
+    let object = "an object outside the namespace".to_owned();
+    let action = "changed".to_owned();
+    (!effects.is_empty()).then(|| ChangeRecord {
+        time,
+        age_ms,
+        live_after_ms,
+        object,
+        action,
+        effects,
+        ..ChangeRecord::default()
+    })
+}
+
+/// Removes the settings of other namespaces from a resource, and so its references to their policies, certificates and
+/// endpoints.
+pub(super) fn resource(loaded: &mut Loaded, own: &str) {
+    // A route of the tenant names the Service of each pool.
+    let is_pool = loaded.id.kind == Kind::Pool;
+    loaded
+        .origin
+        .retain(|origin| origin.namespace == own || is_pool && origin.kind == translate::ObjectKind::Service.as_str());
+    loaded.claims.iter_mut().for_each(|claims| claims.trusted.clear());
+    match &mut loaded.state {
+        State::NotLive { message, .. } | State::Disabled(config::Disabled { message, .. }) => {
+            "see the Events".clone_into(message);
+        }
+        State::Live(Body::Listener(listener)) => {
+            listener.options =
+                ListenerOptions { public_port: listener.options.public_port, ..ListenerOptions::default() };
+            listener.default_certificate.iter_mut().for_each(|name| certificate(name, own));
+        }
+        State::Live(Body::Host(host)) => {
+            if let Some(HostTls::Terminate { certificates, .. } | HostTls::Stream { terminate: Some(certificates) }) =
+                &mut host.tls
+            {
+                for name in certificates.iter_mut() {
+                    certificate(name, own);
+                }
+                certificates.dedup();
+            }
+            match &mut host.tls {
+                Some(HostTls::Terminate { client_auth: Some(auth), .. }) if host.owner != own => auth.subject = None,
+                Some(HostTls::Passthrough { pool, .. }) if pool.namespace != own => host.tls = None,
+                Some(HostTls::Passthrough { policies, .. }) => policies.retain(|policy| policy.namespace == own),
+                _ => {}
+            }
+            if host.owner != own {
+                OTHER_NAMESPACE.clone_into(&mut host.owner);
+            }
+        }
+        State::Live(Body::Fragment(fragment)) => {
+            for route in &mut fragment.actions {
+                route.policies.retain(|policy| policy.namespace == own);
+                if let Action::Forward(forward) = &mut route.action {
+                    forward.options.error_pages.take_if(|pages| pages.pool.namespace != own);
+                }
+            }
+        }
+        State::Live(Body::Pool(pool)) => {
+            pool.restriction = None;
+            // The pool of a subrequest has the caller's namespace, and the endpoints of the target.
+            let has_other_members = matches!(&pool.members, MemberSource::Set(set) if set.namespace != own);
+            if let TypedName::Pool(name) = &loaded.name
+                && (name.namespace != own || has_other_members)
+            {
+                pool.members = MemberSource::Dns { host: format!("{OTHER_NAMESPACE}.invalid"), port: name.port };
+                pool.tls = None;
+            }
+            if let Some(tls) = &mut pool.tls {
+                tls.client_certificate.take_if(|certificate| certificate.namespace != own);
+            }
+        }
+        State::Live(Body::Certificate(_) | Body::Policy(_) | Body::Challenge(_)) => {}
+    }
+}
+
+/// Makes a reference to another namespace's certificate dangle, because its chain can name other hosts.
+fn certificate(name: &mut CertificateName, own: &str) {
+    if name.namespace != own {
+        name.namespace = OTHER_NAMESPACE.into();
+        name.name = "certificate".into();
+    }
+}
+
+/// Returns whether [`certificate`] replaced this reference.
+pub(super) fn is_hidden(id: &ResourceId) -> bool {
+    id.kind == Kind::Certificate
+        && CertificateName::from_name(&id.name).is_ok_and(|name| name.namespace == OTHER_NAMESPACE)
+}
