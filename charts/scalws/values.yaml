@@ -313,6 +313,19 @@ webhook:
   # NetworkPolicy peers that may connect, such as the ipBlock of the API server. Empty means any.
   from: []
 
+# Lets users with the role `edit` in a namespace run scalwsctl for it (docs/guides/application-teams.md). The API server connects to
+# port 9447 of the controllers, so a firewall between it and the nodes must allow that.
+tenantAPI:
+  enabled: true
+  # The groups that may reach it through the API server.
+  groups: ["system:authenticated"]
+  # NetworkPolicy peers that may connect, such as the ipBlock of the API server. Empty means any.
+  from: []
+
+# Extends the roles `view`, `edit` and `admin` to routes, policies and ReferenceGrants. This covers the routes of other controllers too.
+userRoles:
+  enabled: true
+
 # OpenTelemetry tracing, as the OTEL_* variables of controllers and proxies (docs/guides/monitoring.md#tracing). Proxies trace the routes that
 # fleet.settings.tracing.enabled or an annotation selects. With `headers` or `clientCertificate`, the proxies of Gateways get none of this.
 tracing:
@@ -353,6 +366,8 @@ serviceMonitor:
   # For every monitor, after the chart's own relabelings.
   relabelings: []
   metricRelabelings: []
+  # Namespaces whose Gateways with their own proxies may export the series of routes in other namespaces.
+  trustedNamespaces: []
 
 # The alerts in monitoring/alerts.yaml, for the Prometheus Operator (docs/guides/monitoring.md).
 prometheusRule:
@@ -360,6 +375,8 @@ prometheusRule:
   labels: {}
   # Names of alerts to omit.
   excludedAlerts: []
+  # Precedes docs/guides/alerts.md in each runbook_url: the address of a copy of this repository, with a final slash.
+  runbookPrefix: ""
 
 # The dashboards in monitoring/ as a ConfigMap for the Grafana sidecar.
 grafanaDashboard:

@@ -15,6 +15,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, pod: edge-1, node: n1}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsproxystuck
         summary: Proxy edge-1 on node n1 of fleet a/b is not current.
         description: It may serve old routes and endpoints. Run `scalwsctl agents`.
   - {alertname: ScalwsProxyStuck, eval_time: 5m, exp_alerts: []}
@@ -31,27 +32,12 @@ tests:
   - alertname: ScalwsFleetStuck
     eval_time: 2m
     exp_alerts:
-    - exp_labels: {severity: critical, fleet: a/b}
+    - exp_labels: {severity: warning, fleet: a/b}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsfleetstuck
         summary: No proxy of fleet a/b is applying changes.
         description: They serve their last configuration. Run `scalwsctl agents`.
   - {alertname: ScalwsFleetStuck, eval_time: 4m, exp_alerts: []}
-- name: one push in ten is slow, and then none
-  interval: 1m
-  input_series:
-  - {series: 'scalws_controller_push_lag_seconds_bucket{fleet="a/b",lane="members",le="0.5"}', values: 0+90x15 1450+100x9}
-  - {series: 'scalws_controller_push_lag_seconds_bucket{fleet="a/b",lane="members",le="4"}', values: 0+100x25}
-  - {series: 'scalws_controller_push_lag_seconds_bucket{fleet="a/b",lane="members",le="+Inf"}', values: 0+100x25}
-  alert_rule_test:
-  - {alertname: ScalwsPushSlow, eval_time: 9m, exp_alerts: []}
-  - alertname: ScalwsPushSlow
-    eval_time: 12m
-    exp_alerts:
-    - exp_labels: {severity: warning, fleet: a/b, lane: members}
-      exp_annotations:
-        summary: Changes of members take over a second to become live in fleet a/b.
-        description: The dashboard shows the slow stage.
-  - {alertname: ScalwsPushSlow, eval_time: 22m, exp_alerts: []}
 - name: all controllers are followers
   interval: 1m
   input_series:
@@ -64,6 +50,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsnoleader
         summary: No controller is the leader, or the leader is not scraped.
         description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
@@ -78,6 +65,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: b}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsnoleader
         summary: No controller is the leader, or the leader is not scraped.
         description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
 - name: all controllers are gone
@@ -91,6 +79,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsnoleader
         summary: No controller is the leader, or the leader is not scraped.
         description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
@@ -108,6 +97,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsupdatespaused
         summary: The controller detected a mass deletion and paused updates.
         description: If the deletion is intended, run `scalwsctl confirm`.
   - {alertname: ScalwsUpdatesPaused, eval_time: 4m, exp_alerts: []}
@@ -123,8 +113,9 @@ tests:
   - alertname: ScalwsDeletionUnconfirmed
     eval_time: 2m
     exp_alerts:
-    - exp_labels: {severity: critical}
+    - exp_labels: {severity: warning}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsdeletionunconfirmed
         summary: A class or CRD that most routes depend on was deleted.
         description: The routes stay until you restore it or run `scalwsctl confirm`.
   - {alertname: ScalwsDeletionUnconfirmed, eval_time: 4m, exp_alerts: []}
@@ -140,8 +131,9 @@ tests:
   - alertname: ScalwsRolloutStalled
     eval_time: 1m
     exp_alerts:
-    - exp_labels: {severity: critical, fleet: edge/public, reason: RolledBack}
+    - exp_labels: {severity: warning, fleet: edge/public, reason: RolledBack}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsrolloutstalled
         summary: Fleet edge/public does not serve the settings of its ProxyFleet (RolledBack).
         description: Its proxies keep the last good settings. Run `scalwsctl status` for the cause.
   - {alertname: ScalwsRolloutStalled, eval_time: 4m, exp_alerts: []}
@@ -158,6 +150,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, kind: Secret}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwswatchfailing
         summary: A controller cannot watch objects of kind Secret.
         description: It does not see their changes. Run `scalwsctl check`.
   - {alertname: ScalwsWatchFailing, eval_time: 7m, exp_alerts: []}
@@ -172,6 +165,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsstatusbehind
         summary: The status and Event write queue has not drained for 30 minutes.
         description: Object status may be stale; traffic is not affected. Run `scalwsctl check`.
   - {alertname: ScalwsStatusBehind, eval_time: 32m, exp_alerts: []}
@@ -188,6 +182,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, pod: edge-1}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwscertificateexpiring
         summary: The certificate of edge-1 was not renewed.
         description: Pushes stop when it expires. Check that pod's log.
   - {alertname: ScalwsCertificateExpiring, eval_time: 7m, exp_alerts: []}
@@ -202,6 +197,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, pod: a}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwscertificateexpiring
         summary: The certificate of a was not renewed.
         description: Pushes stop when it expires. Check that pod's log.
   - {alertname: ScalwsCertificateExpiring, eval_time: 7m, exp_alerts: []}
@@ -217,6 +213,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwscaexpiring
         summary: The CA that signs agent certificates was not rotated.
         description: All pushes stop when it expires. Check the leader's log.
   - {alertname: ScalwsCAExpiring, eval_time: 7m, exp_alerts: []}
@@ -233,6 +230,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsproxyerrors
         summary: Fleet a/b fails 10% of requests with 5xx.
         description: This includes backend errors. The access log names the hosts.
   - {alertname: ScalwsProxyErrors, eval_time: 22m, exp_alerts: []}
@@ -248,6 +246,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, state: expiring}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwshostcertificateexpiring
         summary: Hosts are served with expiring certificates.
         description: Renew them. `scalwsctl status` names the Secrets.
   - {alertname: ScalwsHostCertificateExpiring, eval_time: 6m, exp_alerts: []}
@@ -263,6 +262,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsrenewalfailing
         summary: ACME renewal is failing for 2 host(s).
         description: Their current certificates are served until they expire. Run `scalwsctl status`.
   - {alertname: ScalwsRenewalFailing, eval_time: 62m, exp_alerts: []}
@@ -278,6 +278,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, pod: edge-1}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsendpointsstale
         summary: Proxy edge-1 of fleet a/b has had no current endpoints for over a minute.
         description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
   - {alertname: ScalwsEndpointsStale, eval_time: 3m, exp_alerts: []}
@@ -296,6 +297,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, route_kind: Ingress, route_namespace: shop, route_name: small}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsrouteerrors
         summary: Ingress shop/small fails 100% of requests with 5xx.
         description: This includes backend errors. Run `scalwsctl why` on it.
   - {alertname: ScalwsRouteErrors, eval_time: 22m, exp_alerts: []}
@@ -312,6 +314,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, object_kind: Ingress, object_namespace: shop, object_name: web}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsobjectrefused
         summary: Ingress shop/web is refused.
         description: It is not served. Run `scalwsctl why` on it.
   - {alertname: ScalwsObjectRefused, eval_time: 8m, exp_alerts: []}
@@ -327,14 +330,15 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: memory}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
         summary: Fleet a/b refuses work (memory).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
 - name: refusals for basic_busy
   interval: 1m
   input_series:
-  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="basic_busy"}', values: 0+60x15 900x9}
-  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="basic"}', values: 0+60x24}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="basic_busy"}', values: 0+60x15 900x9}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="basic"}', values: 0+60x24}
   alert_rule_test:
   - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
   - alertname: ScalwsProxyOverloaded
@@ -342,13 +346,14 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: basic_busy}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
         summary: Fleet a/b refuses work (basic_busy).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
 - name: refusals for regex_budget
   interval: 1m
   input_series:
-  - {series: 'scalwsd_requests_denied_total{fleet="a/b",reason="regex_budget"}', values: 0+60x15 900x9}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="regex_budget"}', values: 0+60x15 900x9}
   alert_rule_test:
   - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
   - alertname: ScalwsProxyOverloaded
@@ -356,6 +361,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: regex_budget}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
         summary: Fleet a/b refuses work (regex_budget).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
@@ -370,6 +376,189 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: retry_budget}
       exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
         summary: Fleet a/b refuses work (retry_budget).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
+- name: a fleet without proxies pages, unless it has no routes or belongs to a Gateway
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_routes{fleet="a/b"}', values: 3x9}
+  - {series: 'scalws_controller_proxies_serving{fleet="a/b"}', values: 2 0x3 1x4}
+  - {series: 'scalws_controller_routes{fleet="a/empty"}', values: 0x9}
+  - {series: 'scalws_controller_proxies_serving{fleet="a/empty"}', values: 2 0x3 1x4}
+  - {series: 'scalws_controller_routes{fleet="a/gateway_web_1"}', values: 1x9}
+  - {series: 'scalws_controller_proxies_serving{fleet="a/gateway_web_1"}', values: 2 0x3 1x4}
+  alert_rule_test:
+  - {alertname: ScalwsFleetDown, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsFleetDown
+    eval_time: 3m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsfleetdown
+        summary: Fleet a/b has routes and no proxy that serves them.
+        description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
+    - exp_labels: {severity: warning, fleet: a/gateway_web_1}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsfleetdown
+        summary: Fleet a/gateway_web_1 has routes and no proxy that serves them.
+        description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
+  - {alertname: ScalwsFleetDown, eval_time: 6m, exp_alerts: []}
+- name: requests fail for an hour while health checks pass; a flood of 404s is no outage
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+720x30 21720+120x59 29520+720x20}
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="4xx"}', values: 0x30 600+600x59 36000x20}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="health_check"}', values: 0+120x112}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="address"}', values: 0x30 600+600x59 36000x20}
+  - {series: 'scalwsd_requests_total{fleet="a/flood",code="2xx"}', values: 0+600x112}
+  - {series: 'scalwsd_requests_total{fleet="a/flood",code="4xx"}', values: 0x30 60000+60000x80}
+  - {series: 'scalwsd_local_responses_total{fleet="a/flood",reason="health_check"}', values: 0x112}
+  alert_rule_test:
+  - {alertname: ScalwsRequestsFailing, eval_time: 30m, exp_alerts: []}
+  - alertname: ScalwsRequestsFailing
+    eval_time: 88m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsrequestsfailing
+        summary: Almost all requests to fleet a/b get 4xx or 5xx.
+        description: The most frequent reason code is address. Run `scalwsctl history`.
+  - {alertname: ScalwsRequestsFailing, eval_time: 95m, exp_alerts: []}
+  promql_expr_test:
+  - {expr: 'round(fleet:scalws_requests:rate2m{fleet="a/b"}, 0.125)', eval_time: 20m, exp_samples: [{labels: '{fleet="a/b"}', value: 10}]}
+  - {expr: 'round(fleet:scalws_successful_requests:rate2m{fleet="a/b"}, 0.125)', eval_time: 40m, exp_samples: [{labels: '{fleet="a/b"}', value: 0}]}
+  - {expr: 'round(fleet:scalws_successful_requests:median30m{fleet="a/b"}, 0.125)', eval_time: 40m, exp_samples: [{labels: '{fleet="a/b"}', value: 10}]}
+  - {expr: 'round(fleet_reason:scalws_local_responses:rate2m{fleet="a/b",reason="address"}, 0.125)', eval_time: 40m, exp_samples: [{labels: '{fleet="a/b",reason="address"}', value: 10}]}
+- name: only health checks arrive for an hour; a fleet that was quiet before does not fire
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+720x30 21720+120x59 29520+720x20}
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="4xx"}', values: 0x112}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="health_check"}', values: 0+120x112}
+  - {series: 'scalwsd_requests_total{fleet="a/quiet",code="2xx"}', values: 0+6x30 180x80}
+  - {series: 'scalwsd_requests_total{fleet="a/quiet",code="4xx"}', values: 0x112}
+  - {series: 'scalwsd_local_responses_total{fleet="a/quiet",reason="health_check"}', values: 0x112}
+  alert_rule_test:
+  - {alertname: ScalwsTrafficLost, eval_time: 32m, exp_alerts: []}
+  - alertname: ScalwsTrafficLost
+    eval_time: 88m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwstrafficlost
+        summary: Requests have stopped reaching fleet a/b.
+        description: Its proxies are running. Check DNS, the load balancer and TLS handshakes.
+  - {alertname: ScalwsTrafficLost, eval_time: 95m, exp_alerts: []}
+- name: the proxy fails a quarter of the requests; those without endpoints do not count
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+240x70}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="overloaded"}', values: 0+60x20 1200x49}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="no_endpoints"}', values: 0+120x70}
+  alert_rule_test:
+  - {alertname: ScalwsRequestsBurnFast, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsRequestsBurnFast
+    eval_time: 6m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsrequestsburnfast
+        summary: The proxies of fleet a/b failed over 1.44% of requests in the last hour.
+        description: The most frequent reason code is overloaded. Run `scalwsctl status`.
+  - {alertname: ScalwsRequestsBurnFast, eval_time: 28m, exp_alerts: []}
+  - {alertname: ScalwsRequestsBurnSlow, eval_time: 10m, exp_alerts: []}
+  - alertname: ScalwsRequestsBurnSlow
+    eval_time: 19m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsrequestsburnslow
+        summary: The proxies of fleet a/b failed over 0.6% of requests in the last six hours.
+        description: The most frequent reason code is overloaded. Run `scalwsctl status`.
+  - {alertname: ScalwsRequestsBurnSlow, eval_time: 55m, exp_alerts: []}
+  promql_expr_test:
+  - {expr: 'round(fleet:scalws_failed_requests:ratio_rate5m{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
+  - {expr: 'round(fleet:scalws_failed_requests:ratio_rate30m{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
+  - {expr: 'round(fleet:scalws_failed_requests:ratio_rate1h{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
+  - {expr: 'round(fleet:scalws_failed_requests:ratio_rate6h{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
+- name: a quarter of the changes are late; a few late ones in a quiet fleet do not fire
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_fleet_changes_total{fleet="a/b",result="on_time"}', values: 0+90x70}
+  - {series: 'scalws_controller_fleet_changes_total{fleet="a/b",result="late"}', values: 0+30x20 600x49}
+  - {series: 'scalws_controller_fleet_changes_total{fleet="a/quiet",result="on_time"}', values: 0x70}
+  - {series: 'scalws_controller_fleet_changes_total{fleet="a/quiet",result="late"}', values: 0+1x10 10x59}
+  alert_rule_test:
+  - {alertname: ScalwsChangesBurnFast, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsChangesBurnFast
+    eval_time: 6m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwschangesburnfast
+        summary: Over 14.4% of the changes to fleet a/b in the last hour were not live within a second.
+        description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
+  - {alertname: ScalwsChangesBurnFast, eval_time: 28m, exp_alerts: []}
+  - {alertname: ScalwsChangesBurnSlow, eval_time: 10m, exp_alerts: []}
+  - alertname: ScalwsChangesBurnSlow
+    eval_time: 19m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwschangesburnslow
+        summary: Over 6% of the changes to fleet a/b in the last six hours were not live within a second.
+        description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
+  - {alertname: ScalwsChangesBurnSlow, eval_time: 55m, exp_alerts: []}
+  promql_expr_test:
+  - {expr: 'round(fleet:scalws_late_changes:ratio_rate5m{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
+  - {expr: 'round(fleet:scalws_late_changes:ratio_rate30m{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
+  - {expr: 'round(fleet:scalws_late_changes:ratio_rate1h{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
+  - {expr: 'round(fleet:scalws_late_changes:ratio_rate6h{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
+- name: scalwsd restarts in its pod; a new pod is no restart
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_process_start_time_seconds{fleet="a/b",pod="p"}', values: 100x2 200x20}
+  - {series: 'scalwsd_process_start_time_seconds{fleet="a/b",pod="new"}', values: _x2 150x20}
+  alert_rule_test:
+  - {alertname: ScalwsProxyRestarted, eval_time: 2m, exp_alerts: []}
+  - alertname: ScalwsProxyRestarted
+    eval_time: 4m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, pod: p}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsproxyrestarted
+        summary: scalwsd restarted in pod p of fleet a/b, and closed its connections.
+        description: It crashed, hung or ran out of memory. Read the log of that pod.
+  - {alertname: ScalwsProxyRestarted, eval_time: 20m, exp_alerts: []}
+- name: a backend has no endpoint
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_object_without_backend{object_kind="Ingress",object_namespace="shop",object_name="web"}', values: 1x6 stale}
+  alert_rule_test:
+  - {alertname: ScalwsBackendUnavailable, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsBackendUnavailable
+    eval_time: 6m
+    exp_alerts:
+    - exp_labels: {severity: warning, object_kind: Ingress, object_namespace: shop, object_name: web}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsbackendunavailable
+        summary: Ingress shop/web has a backend without a ready endpoint.
+        description: The Service does not exist, selects no pod, or its pods are not ready. Run `scalwsctl why` on it.
+  - {alertname: ScalwsBackendUnavailable, eval_time: 8m, exp_alerts: []}
+- name: connections outlast a drain, and the pod is gone at the next scrape
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_connections_undrained{fleet="a/b",pod="p"}', values: 0 0 7 stale}
+  alert_rule_test:
+  - {alertname: ScalwsDrainIncomplete, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsDrainIncomplete
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {severity: info, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsdrainincomplete
+        summary: A terminating proxy of fleet a/b had connections that outlast its drain.
+        description: WebSockets and streams are closed at the timeout. Raise `fleet.drain.timeoutSeconds` if clients do not reconnect.
+  - {alertname: ScalwsDrainIncomplete, eval_time: 14m, exp_alerts: []}

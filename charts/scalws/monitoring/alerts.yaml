@@ -1,30 +1,171 @@
-# Alerting rules for Prometheus. Runbooks: docs/guides/monitoring.md.
+# Recording and alerting rules for Prometheus. Only critical alerts should page.
 groups:
 - name: scalws
   rules:
+  # Requests per second without the health checks of load balancers, and those with a status below 400.
+  - record: fleet:scalws_requests:rate2m
+    expr: |-
+      clamp_min(sum by (fleet) (rate(scalwsd_requests_total[2m])) - sum by (fleet) (rate(scalwsd_local_responses_total{reason="health_check"}[2m])), 0)
+  - record: fleet:scalws_successful_requests:rate2m
+    expr: |-
+      clamp_min(fleet:scalws_requests:rate2m - sum by (fleet) (rate(scalwsd_requests_total{code=~"4xx|5xx"}[2m])), 0)
+  # The usual traffic. A median, so that the end of a burst is not an outage.
+  - record: fleet:scalws_successful_requests:median30m
+    expr: quantile_over_time(0.5, fleet:scalws_successful_requests:rate2m[30m])
+  - record: fleet_reason:scalws_local_responses:rate2m
+    expr: sum by (fleet, reason) (rate(scalwsd_local_responses_total{reason!~"health_check|redirect|preflight|acme_challenge"}[2m]))
+  # Objective: the proxy itself fails at most 0.1% of requests.
+  - record: fleet:scalws_failed_requests:ratio_rate5m
+    expr: |-
+      sum by (fleet) (rate(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[5m])) / sum by (fleet) (rate(scalwsd_requests_total[5m]))
+  - record: fleet:scalws_failed_requests:ratio_rate30m
+    expr: |-
+      sum by (fleet) (rate(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[30m])) / sum by (fleet) (rate(scalwsd_requests_total[30m]))
+  - record: fleet:scalws_failed_requests:ratio_rate1h
+    expr: |-
+      sum by (fleet) (rate(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[1h])) / sum by (fleet) (rate(scalwsd_requests_total[1h]))
+  - record: fleet:scalws_failed_requests:ratio_rate6h
+    expr: |-
+      sum by (fleet) (rate(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[6h])) / sum by (fleet) (rate(scalwsd_requests_total[6h]))
+  # Objective: 99% of changes are live on all ready proxies within one second.
+  - record: fleet:scalws_late_changes:ratio_rate5m
+    expr: |-
+      sum by (fleet) (rate(scalws_controller_fleet_changes_total{result="late"}[5m])) / sum by (fleet) (rate(scalws_controller_fleet_changes_total[5m]))
+  - record: fleet:scalws_late_changes:ratio_rate30m
+    expr: |-
+      sum by (fleet) (rate(scalws_controller_fleet_changes_total{result="late"}[30m])) / sum by (fleet) (rate(scalws_controller_fleet_changes_total[30m]))
+  - record: fleet:scalws_late_changes:ratio_rate1h
+    expr: |-
+      sum by (fleet) (rate(scalws_controller_fleet_changes_total{result="late"}[1h])) / sum by (fleet) (rate(scalws_controller_fleet_changes_total[1h]))
+  - record: fleet:scalws_late_changes:ratio_rate6h
+    expr: |-
+      sum by (fleet) (rate(scalws_controller_fleet_changes_total{result="late"}[6h])) / sum by (fleet) (rate(scalws_controller_fleet_changes_total[6h]))
+
+  # A tenant controls the fleet of its Gateway and that fleet's series, so it never pages.
+  - alert: ScalwsFleetDown
+    expr: max by (fleet) (scalws_controller_proxies_serving) == 0 and max by (fleet) (scalws_controller_routes) > 0
+    for: 1m
+    labels:
+      severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwsfleetdown
+      summary: Fleet {{ $labels.fleet }} has routes and no proxy that serves them.
+      description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
+  # A flood of bad requests does not lower the successful ones. ALERTS keeps the alert firing once the outage has become the usual traffic.
+  - alert: ScalwsRequestsFailing
+    expr: |-
+      fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_requests:rate2m >= 0.05)
+      and on (fleet) (
+        fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_successful_requests:median30m >= 1)
+        or ALERTS{alertname="ScalwsRequestsFailing", alertstate="firing"}
+      )
+    for: 1m
+    labels:
+      severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwsrequestsfailing
+      summary: Almost all requests to fleet {{ $labels.fleet }} get 4xx or 5xx.
+      description: >-
+        {{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet='%s'} > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first | label "reason" }}.{{ else }}The backends send these responses.{{ end }}
+        Run `scalwsctl history`.
+  - alert: ScalwsTrafficLost
+    expr: |-
+      fleet:scalws_requests:rate2m < 0.05
+      and on (fleet) (fleet:scalws_successful_requests:median30m >= 1 or ALERTS{alertname="ScalwsTrafficLost", alertstate="firing"})
+    for: 2m
+    labels:
+      severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwstrafficlost
+      summary: Requests have stopped reaching fleet {{ $labels.fleet }}.
+      description: Its proxies are running. Check DNS, the load balancer and TLS handshakes.
+  # 14.4 times the budget spends 2% of 30 days in an hour, and 6 times spends 5% in six hours. A few events never fire.
+  - alert: ScalwsRequestsBurnFast
+    expr: |-
+      fleet:scalws_failed_requests:ratio_rate1h > 14.4 * 0.001 and fleet:scalws_failed_requests:ratio_rate5m > 14.4 * 0.001
+      and sum by (fleet) (increase(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[1h])) >= 20
+    for: 2m
+    labels:
+      severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwsrequestsburnfast
+      summary: The proxies of fleet {{ $labels.fleet }} failed over 1.44% of requests in the last hour.
+      description: >-
+        {{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet='%s',reason=~'overloaded|basic_busy|not_live'} > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first | label "reason" }}.{{ else }}None failed in the last two minutes.{{ end }}
+        Run `scalwsctl status`.
+  - alert: ScalwsRequestsBurnSlow
+    expr: |-
+      fleet:scalws_failed_requests:ratio_rate6h > 6 * 0.001 and fleet:scalws_failed_requests:ratio_rate30m > 6 * 0.001
+      and sum by (fleet) (increase(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[6h])) >= 20
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwsrequestsburnslow
+      summary: The proxies of fleet {{ $labels.fleet }} failed over 0.6% of requests in the last six hours.
+      description: >-
+        {{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet='%s',reason=~'overloaded|basic_busy|not_live'} > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first | label "reason" }}.{{ else }}None failed in the last two minutes.{{ end }}
+        Run `scalwsctl status`.
+  - alert: ScalwsChangesBurnFast
+    expr: |-
+      fleet:scalws_late_changes:ratio_rate1h > 14.4 * 0.01 and fleet:scalws_late_changes:ratio_rate5m > 14.4 * 0.01
+      and sum by (fleet) (increase(scalws_controller_fleet_changes_total{result="late"}[1h])) >= 20
+    for: 2m
+    labels:
+      severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwschangesburnfast
+      summary: Over 14.4% of the changes to fleet {{ $labels.fleet }} in the last hour were not live within a second.
+      description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
+  - alert: ScalwsChangesBurnSlow
+    expr: |-
+      fleet:scalws_late_changes:ratio_rate6h > 6 * 0.01 and fleet:scalws_late_changes:ratio_rate30m > 6 * 0.01
+      and sum by (fleet) (increase(scalws_controller_fleet_changes_total{result="late"}[6h])) >= 20
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwschangesburnslow
+      summary: Over 6% of the changes to fleet {{ $labels.fleet }} in the last six hours were not live within a second.
+      description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
+  - alert: ScalwsProxyRestarted
+    expr: max by (fleet, pod) (changes(scalwsd_process_start_time_seconds[15m])) > 0
+    labels: {severity: warning}
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwsproxyrestarted
+      summary: scalwsd restarted in pod {{ $labels.pod }} of fleet {{ $labels.fleet }}, and closed its connections.
+      description: It crashed, hung or ran out of memory. Read the log of that pod.
+  - alert: ScalwsBackendUnavailable
+    expr: max by (object_kind, object_namespace, object_name) (scalws_controller_object_without_backend) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwsbackendunavailable
+      summary: '{{ $labels.object_kind }} {{ $labels.object_namespace }}/{{ $labels.object_name }} has a backend without a ready endpoint.'
+      description: The Service does not exist, selects no pod, or its pods are not ready. Run `scalwsctl why` on it.
+  - alert: ScalwsDrainIncomplete
+    expr: max by (fleet) (max_over_time(scalwsd_connections_undrained[10m])) > 0
+    labels: {severity: info}
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwsdrainincomplete
+      summary: A terminating proxy of fleet {{ $labels.fleet }} had connections that outlast its drain.
+      description: WebSockets and streams are closed at the timeout. Raise `fleet.drain.timeoutSeconds` if clients do not reconnect.
   # Drops the state and controller labels, so that the alert survives a state change or a failover.
   - alert: ScalwsProxyStuck
     expr: max by (fleet, pod, node) (label_replace(scalws_controller_agent_stuck, "pod", "$1", "agent", "(.+)")) > 0
     for: 30s
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsproxystuck
       summary: Proxy {{ $labels.pod }}{{ with $labels.node }} on node {{ . }}{{ end }} of fleet {{ $labels.fleet }} is not current.
       description: It may serve old routes and endpoints. Run `scalwsctl agents`.
   # A ratio, so that a fleet scaled to zero does not fire.
   - alert: ScalwsFleetStuck
     expr: sum by (fleet) (scalws_controller_agents{state=~"current|not_live"}) / sum by (fleet) (scalws_controller_agents) == 0
     for: 2m
-    labels: {severity: critical}
-    annotations:
-      summary: No proxy of fleet {{ $labels.fleet }} is applying changes.
-      description: They serve their last configuration. Run `scalwsctl agents`.
-  - alert: ScalwsPushSlow
-    expr: histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket[5m]))) > 1
-    for: 10m
     labels: {severity: warning}
     annotations:
-      summary: Changes of {{ $labels.lane }} take over a second to become live in fleet {{ $labels.fleet }}.
-      description: The dashboard shows the slow stage.
+      runbook_url: docs/guides/alerts.md#scalwsfleetstuck
+      summary: No proxy of fleet {{ $labels.fleet }} is applying changes.
+      description: They serve their last configuration. Run `scalwsctl agents`.
   - alert: ScalwsNoLeader
     # Each installation has its own namespace. One whose pods are all gone is remembered for an hour.
     expr: >-
@@ -33,6 +174,7 @@ groups:
     for: 2m
     labels: {severity: critical}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsnoleader
       summary: No controller is the leader, or the leader is not scraped.
       description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - alert: ScalwsUpdatesPaused
@@ -40,20 +182,23 @@ groups:
     for: 2m
     labels: {severity: critical}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsupdatespaused
       summary: The controller detected a mass deletion and paused updates.
       description: If the deletion is intended, run `scalwsctl confirm`.
   - alert: ScalwsDeletionUnconfirmed
     expr: max(scalws_controller_deletions_unconfirmed and scalws_controller_leader == 1) > 0
     for: 2m
-    labels: {severity: critical}
+    labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsdeletionunconfirmed
       summary: A class or CRD that most routes depend on was deleted.
       description: The routes stay until you restore it or run `scalwsctl confirm`.
   - alert: ScalwsRolloutStalled
     expr: max by (fleet, reason) (scalws_controller_rollout_stalled and ignoring (fleet, reason) scalws_controller_leader == 1) > 0
     for: 1m
-    labels: {severity: critical}
+    labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsrolloutstalled
       summary: Fleet {{ $labels.fleet }} does not serve the settings of its ProxyFleet ({{ $labels.reason }}).
       description: Its proxies keep the last good settings. Run `scalwsctl status` for the cause.
   - alert: ScalwsWatchFailing
@@ -61,6 +206,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwswatchfailing
       summary: A controller cannot watch objects of kind {{ $labels.kind }}.
       description: It does not see their changes. Run `scalwsctl check`.
   - alert: ScalwsStatusBehind
@@ -68,6 +214,7 @@ groups:
     for: 30m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsstatusbehind
       summary: The status and Event write queue has not drained for 30 minutes.
       description: Object status may be stale; traffic is not affected. Run `scalwsctl check`.
   # Four hours. Certificates are valid for 24 h by default and are renewed after 12 h.
@@ -79,6 +226,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwscertificateexpiring
       summary: The certificate of {{ or $labels.pod $labels.instance }} was not renewed.
       description: Pushes stop when it expires. Check that pod's log.
   # Two weeks. The CA is valid for a year by default and is rotated after six months.
@@ -87,6 +235,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwscaexpiring
       summary: The CA that signs agent certificates was not rotated.
       description: All pushes stop when it expires. Check the leader's log.
   - alert: ScalwsHostCertificateExpiring
@@ -94,6 +243,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwshostcertificateexpiring
       summary: Hosts are served with {{ $labels.state }} certificates.
       description: Renew them. `scalwsctl status` names the Secrets.
   # An hour outlasts the first retries and a brief outage of the CA.
@@ -102,6 +252,7 @@ groups:
     for: 1h
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsrenewalfailing
       summary: ACME renewal is failing for {{ $value }} host(s).
       description: Their current certificates are served until they expire. Run `scalwsctl status`.
   # Requires one request per second; below that, a single failure dominates the ratio.
@@ -111,6 +262,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsproxyerrors
       summary: Fleet {{ $labels.fleet }} fails {{ $value | humanizePercentage }} of requests with 5xx.
       description: This includes backend errors. The access log names the hosts.
   # Requires 30 requests in five minutes.
@@ -121,6 +273,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsrouteerrors
       summary: '{{ $labels.route_kind }} {{ $labels.route_namespace }}/{{ $labels.route_name }} fails {{ $value | humanizePercentage }} of requests with 5xx.'
       description: This includes backend errors. Run `scalwsctl why` on it.
   - alert: ScalwsObjectRefused
@@ -128,12 +281,14 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsobjectrefused
       summary: '{{ $labels.object_kind }} {{ with $labels.object_namespace }}{{ . }}/{{ end }}{{ $labels.object_name }} is refused.'
       description: It is not served. Run `scalwsctl why` on it.
   - alert: ScalwsEndpointsStale
     expr: max by (fleet, pod) (scalwsd_endpoints_stale_seconds) > 60
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsendpointsstale
       summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current endpoints for over a minute.
       description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
   # A single burst leaves the window before the alert fires.
@@ -141,11 +296,12 @@ groups:
     expr: |-
       sum by (fleet, reason) (
         rate(scalwsd_overload_refusals_total[5m])
-        or rate(scalwsd_requests_denied_total{reason=~"basic_busy|regex_budget"}[5m])
+        or rate(scalwsd_local_responses_total{reason=~"basic_busy|regex_budget"}[5m])
         or label_replace(rate(scalwsd_upstream_retries_refused_total[5m]), "reason", "retry_budget", "", "")
       ) > 0
     for: 10m
     labels: {severity: warning}
     annotations:
+      runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
       summary: Fleet {{ $labels.fleet }} refuses work ({{ $labels.reason }}).
       description: Look for a stuck backend or a heavy client, or add proxies.

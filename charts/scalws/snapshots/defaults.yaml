@@ -32,6 +32,7 @@ spec:
           app.kubernetes.io/name: scalws
           app.kubernetes.io/instance: scalws
           app.kubernetes.io/component: controller
+  - ports: [{port: tenants}]
   - ports: [{port: webhook}]
 ---
 # Source: scalws/templates/network.yaml
@@ -199,6 +200,50 @@ rules:
   resources: [events]
   verbs: [create, list]
 ---
+# Source: scalws/templates/user-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-admin
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+- {apiGroups: [gateway.networking.k8s.io], resources: ["referencegrants"], verbs: ["create","update","patch","delete","deletecollection"]}
+---
+# Source: scalws/templates/user-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-edit
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+- {apiGroups: [scalws.io], resources: ["routepolicies"], verbs: ["create","update","patch","delete","deletecollection"]}
+- {apiGroups: [gateway.networking.k8s.io], resources: ["httproutes","grpcroutes","tlsroutes","tcproutes","udproutes","backendtlspolicies"], verbs: ["create","update","patch","delete","deletecollection"]}
+---
+# Source: scalws/templates/user-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-view
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+- {apiGroups: [scalws.io], resources: ["routepolicies","proxyfleets","proxyfleettemplates"], verbs: ["get","list","watch"]}
+- {apiGroups: [gateway.networking.k8s.io], resources: ["httproutes","grpcroutes","tlsroutes","tcproutes","udproutes","backendtlspolicies","gateways","listenersets","referencegrants"], verbs: ["get","list","watch"]}
+---
 # Source: scalws/templates/webhook.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -317,6 +362,24 @@ rules:
   resourceNames: [scalws-ca-bundle]
   verbs: [get]
 ---
+# Source: scalws/templates/tenants.yaml
+# This only reaches the port. A request also needs a token, which the role `edit` can create for its own namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: scalws-tenants
+  namespace: "scalws-system"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+rules:
+- apiGroups: [""]
+  resources: [services/proxy]
+  resourceNames: ["https:scalws-tenants:https"]
+  verbs: [get, create]
+---
 # Source: scalws/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -331,6 +394,21 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controller}
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
+---
+# Source: scalws/templates/tenants.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: scalws-tenants
+  namespace: "scalws-system"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-tenants}
+subjects:
+- {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}
 ---
 # Source: scalws/templates/controller.yaml
 # Agents discover replicas through this headless Service. Unready replicas are included because they redirect agents to the leader.
@@ -379,6 +457,25 @@ spec:
   ports:
   - {name: http, port: 80, targetPort: 80}
   - {name: https, port: 443, targetPort: 443}
+---
+# Source: scalws/templates/tenants.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: scalws-tenants
+  namespace: "scalws-system"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  selector:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/component: controller
+  ports:
+  - {name: https, port: 443, targetPort: tenants}
 ---
 # Source: scalws/templates/webhook.yaml
 apiVersion: v1
@@ -479,6 +576,7 @@ spec:
         - --socket=/run/scalws/controller.sock
         - --metrics-listen=[::]:9445
         - --status-listen=127.0.0.1:9446
+        - --tenant-listen=[::]:9447
         - --log=json
         - --webhook-listen=[::]:8443
         - --webhook-service=scalws-system/scalws-webhook
@@ -491,6 +589,7 @@ spec:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
+        - {name: tenants, containerPort: 9447}
         - {name: webhook, containerPort: 8443}
         livenessProbe:
           failureThreshold: 6

@@ -52,6 +52,7 @@ spec:
           app.kubernetes.io/name: scalws
           app.kubernetes.io/instance: scalws
           app.kubernetes.io/component: controller
+  - ports: [{port: tenants}]
   - ports: [{port: webhook}]
 ---
 # Source: scalws/templates/network.yaml
@@ -184,7 +185,7 @@ metadata:
     grafana_dashboard: "1"
 data:
   scalws.json: "{\"annotations\":{\"list\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"enable\":true,\"expr\":\"max by (kind) (scalws_controller_last_change_timestamp_seconds and ignoring (kind) scalws_controller_leader == 1) * 1000\",\"iconColor\":\"purple\",\"name\":\"Changes\",\"textFormat\":\"Run scalwsctl history for details.\",\"titleFormat\":\"{{kind}} changed\",\"useValueForTime\":true}]},\"description\":\"Push lag by fleet and stage, agents, rejections, churn, resources and requests.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Propagation\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Age of the oldest change that a proxy has yet to acknowledge.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":0,\"y\":1},\"id\":2,\"targets\":[{\"expr\":\"max(scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"instant\":true,\"legendFormat\":\"age\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the controller seeing a change to a proxy acknowledging it, over the time shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"orange\",\"value\":1},{\"color\":\"red\",\"value\":10}]},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":4,\"y\":1},\"id\":3,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__range])))\",\"instant\":true,\"legendFormat\":\"p99\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Push lag, p99\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Proxies that serve everything published up to a second ago.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":8,\"y\":1},\"id\":4,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The table below names them.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":12,\"y\":1},\"id\":5,\"targets\":[{\"expr\":\"sum(scalws_controller_agents{fleet=~\\\"$fleet\\\", state!=\\\"current\\\"})\",\"instant\":true,\"legendFormat\":\"not current\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Proxies not current\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Should be 1. Without a leader, nothing is pushed and proxy state is unknown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"red\",\"value\":null},{\"color\":\"green\",\"value\":1},{\"color\":\"orange\",\"value\":2}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":16,\"y\":1},\"id\":6,\"targets\":[{\"expr\":\"sum(scalws_controller_leader)\",\"instant\":true,\"legendFormat\":\"leaders\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Leaders\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"1 while a mass deletion awaits verification or scalwsctl confirm.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"mappings\":[{\"options\":{\"match\":\"null+nan\",\"result\":{\"color\":\"text\",\"text\":\"no data\"}},\"type\":\"special\"}],\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":20,\"y\":1},\"id\":7,\"targets\":[{\"expr\":\"max(scalws_controller_updates_paused and scalws_controller_leader == 1)\",\"instant\":true,\"legendFormat\":\"paused\",\"range\":false,\"refId\":\"A\"}],\"title\":\"Updates paused\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From observing a change to its ACK. Gaps mean no changes.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":5},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99 {{fleet}} {{lane}}\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50 {{fleet}} {{lane}}\",\"refId\":\"B\"}],\"title\":\"Push lag by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Covers pending changes, which the histograms do not include.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":5},\"id\":9,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet, lane) (scalws_controller_oldest_unacknowledged_seconds{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}} {{lane}}\",\"refId\":\"A\"}],\"title\":\"Oldest unacknowledged by fleet\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Time spent in each stage. Quantiles do not add up.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":5},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, stage, le) (rate(scalws_controller_push_stage_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}} {{stage}}\",\"refId\":\"A\"}],\"title\":\"Stages, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":13},\"id\":11,\"panels\":[],\"title\":\"Agents\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Up to 20 per fleet; empty if all are current. Run scalwsctl agents for details.\",\"fieldConfig\":{\"defaults\":{\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":10,\"x\":0,\"y\":14},\"id\":12,\"targets\":[{\"expr\":\"max by (fleet, agent, node, state) (scalws_controller_agent_stuck{fleet=~\\\"$fleet\\\"})\",\"format\":\"table\",\"instant\":true,\"range\":false,\"refId\":\"A\"}],\"title\":\"Stuck proxies\",\"transformations\":[{\"id\":\"organize\",\"options\":{\"excludeByName\":{\"Time\":true,\"Value\":true},\"renameByName\":{\"agent\":\"pod\"}}}],\"type\":\"table\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"As reported by the leader.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"short\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"current\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"lagging\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"not_live\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"orange\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"refused\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"absent\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"dark-red\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"outdated\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"purple\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":10,\"y\":14},\"id\":13,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (state) (scalws_controller_agents{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{state}}\",\"refId\":\"A\"}],\"title\":\"Agents by state\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Agent connects, disconnects and attempts deferred by the admission limit.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":7,\"x\":17,\"y\":14},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalws_controller_connects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"connected\",\"refId\":\"A\"},{\"expr\":\"sum by (reason) (rate(scalws_controller_disconnects_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"disconnected: {{reason}}\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalws_controller_admission_rejections_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"not admitted\",\"refId\":\"C\"}],\"title\":\"Connections\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":22},\"id\":15,\"panels\":[],\"title\":\"Rejections\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Configuration problems by reason, in all fleets. scalwsctl status names the objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":23},\"id\":16,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (reason) (scalws_controller_findings)\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Findings about objects\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Rejected pushes, and resyncs in which controller and agent compared digests.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":23},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalws_controller_rejections_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"rejected: {{code}}\",\"refId\":\"A\"},{\"expr\":\"sum by (lane) (rate(scalws_controller_resyncs_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"resync: {{lane}}\",\"refId\":\"B\"}],\"title\":\"Rejections and resyncs\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources loaded but not served; the maximum over all proxies.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":23},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (fleet) (scalwsd_resources_not_live{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Resources not live\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":31},\"id\":19,\"panels\":[],\"title\":\"Churn\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Changes of objects in all fleets, and pushes to agents. Full pushes are for new agents.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":32},\"id\":20,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max(rate(scalws_controller_changes_total[$__rate_interval]))\",\"legendFormat\":\"changes\",\"refId\":\"A\"},{\"expr\":\"sum by (lane, mode) (rate(scalws_controller_pushes_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{lane}} {{mode}}\",\"refId\":\"B\"}],\"title\":\"Changes and pushes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Should scale with the size of the change, not of the cluster.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":32},\"id\":21,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_size_bytes_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Size of a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resources or member sets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":32},\"id\":22,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (lane, le) (rate(scalws_controller_push_items_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{lane}}\",\"refId\":\"A\"}],\"title\":\"Items in a push, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Queued work in the controllers.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":40},\"id\":23,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (queue) (scalws_controller_queue_depth)\",\"legendFormat\":\"{{queue}}\",\"refId\":\"A\"},{\"expr\":\"max(scalws_controller_status_queue_depth)\",\"legendFormat\":\"status writes\",\"refId\":\"B\"}],\"title\":\"Queues\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Time until a status or Event is written. Pushes never wait for it.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":40},\"id\":24,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalws_controller_status_lag_seconds_bucket[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"}],\"title\":\"Status lag, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Writes to the API server.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[{\"matcher\":{\"id\":\"byValue\",\"options\":{\"op\":\"gte\",\"reducer\":\"allIsZero\",\"value\":0}},\"properties\":[{\"id\":\"custom.hideFrom\",\"value\":{\"legend\":true,\"tooltip\":true,\"viz\":false}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":40},\"id\":25,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (kind, result) (rate(scalws_controller_status_writes_total[$__rate_interval]))\",\"legendFormat\":\"{{kind}} {{result}}\",\"refId\":\"A\"}],\"title\":\"Status writes\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":48},\"id\":26,\"panels\":[],\"title\":\"Resources\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":0,\"y\":49},\"id\":27,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(process_cpu_seconds_total[$__rate_interval]) and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident memory, which grows with the number of objects.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":6,\"y\":49},\"id\":28,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"process_resident_memory_bytes and on (job, instance) scalws_controller_leader\",\"legendFormat\":\"{{instance}}\",\"refId\":\"A\"}],\"title\":\"Controller memory\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects of the cluster; resources and member sets of the chosen fleets.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":12,\"y\":49},\"id\":29,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (kind) (scalws_controller_objects)\",\"legendFormat\":\"{{kind}}\",\"refId\":\"A\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_resources{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"resources\",\"refId\":\"B\"},{\"expr\":\"sum(max by (fleet) (scalws_controller_member_sets{fleet=~\\\"$fleet\\\"}))\",\"legendFormat\":\"member sets\",\"refId\":\"C\"}],\"title\":\"Objects and resources\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The next controller and agent certificates to expire. Each is renewed at half its lifetime.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":6,\"x\":18,\"y\":49},\"id\":30,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"min(scalws_controller_certificate_expiration_timestamp_seconds > 0) - time()\",\"legendFormat\":\"controllers\",\"refId\":\"A\"},{\"expr\":\"min(scalws_agent_certificate_expiration_timestamp_seconds{fleet=~\\\"$fleet\\\"} > 0) - time()\",\"legendFormat\":\"agents\",\"refId\":\"B\"}],\"title\":\"Certificates: time left\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":57},\"id\":31,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By status code class.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":40,\"stacking\":{\"group\":\"A\",\"mode\":\"normal\"}},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[{\"matcher\":{\"id\":\"byName\",\"options\":\"2xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"green\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"3xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"blue\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"4xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"yellow\",\"mode\":\"fixed\"}}]},{\"matcher\":{\"id\":\"byName\",\"options\":\"5xx\"},\"properties\":[{\"id\":\"color\",\"value\":{\"fixedColor\":\"red\",\"mode\":\"fixed\"}}]}]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":58},\"id\":32,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses, including those from backends.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":58},\"id\":33,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\", code=\\\"5xx\\\"}[$__rate_interval])) / sum by (fleet) (rate(scalwsd_requests_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{fleet}}\",\"refId\":\"A\"}],\"title\":\"Errors\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":58},\"id\":34,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"B\"}],\"title\":\"Latency\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Open client connections and active requests.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":66},\"id\":35,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(scalwsd_connections_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"connections\",\"refId\":\"A\"},{\"expr\":\"sum(scalwsd_requests_active{fleet=~\\\"$fleet\\\"})\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"In flight\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Upstream and client-side failures.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":66},\"id\":36,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_upstream_connect_errors_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"backend unreachable\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_upstream_responses_aborted_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"response aborted\",\"refId\":\"B\"},{\"expr\":\"sum(rate(scalwsd_handshakes_failed_total{fleet=~\\\"$fleet\\\"}[$__rate_interval]))\",\"legendFormat\":\"TLS handshake\",\"refId\":\"C\"}],\"title\":\"Failures\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalws_controller_generation, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS\",\"uid\":\"scalws\"}"
-  scalws-traffic.json: "{\"annotations\":{\"list\":[]},\"description\":\"Requests, errors and latency by Ingress, route and backend Service, and the proxies' CPU and memory.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Selected Ingresses and routes\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By status code, including the proxy's own responses. 499 means that the client disconnected.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":1},\"id\":2,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response. The highest bucket is 10 s.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":1},\"id\":3,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.9, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p90\",\"refId\":\"B\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"C\"}],\"title\":\"Request duration\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the first attempt to the response headers or a failure, including retries.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":1},\"id\":4,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.9, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p90\",\"refId\":\"B\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"C\"}],\"title\":\"Upstream duration\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":9},\"id\":5,\"panels\":[],\"title\":\"By object (top 20)\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"_overflow stands for the series beyond --route-metrics-limit.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":10},\"id\":6,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Requests by object\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses. Objects without any are not shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":10},\"id\":7,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", code=~\\\"5..\\\"}[$__rate_interval])) / sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Errors by object\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":10},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, histogram_quantile(0.99, sum by (route_kind, route_namespace, route_name, le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Request duration by object, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":18},\"id\":9,\"panels\":[],\"title\":\"By backend Service (top 20)\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Select one route to compare a canary with its main Service.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":19},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Requests by backend\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses, including 503 for a Service without endpoints.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":19},\"id\":11,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\", code=~\\\"5..\\\"}[$__rate_interval])) / sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Errors by backend\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the first attempt to the response headers or a failure.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":19},\"id\":12,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, histogram_quantile(0.99, sum by (backend, le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval]))))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Upstream duration by backend, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":27},\"id\":13,\"panels\":[],\"title\":\"Throughput and refused objects\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Body bytes, counted when a request ends.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"Bps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":28},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_route_response_bytes_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"responses\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_route_request_bytes_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"Throughput\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects that the controller refuses to serve, in every fleet and namespace. Run scalwsctl why.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":28},\"id\":15,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (object_kind, object_namespace, object_name) (scalws_controller_object_refused)\",\"legendFormat\":\"{{object_kind}} {{object_namespace}}/{{object_name}}\",\"refId\":\"A\"}],\"title\":\"Refused objects\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":36},\"id\":16,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The scalwsd worker of each pod, for all routes. 100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":37},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(scalwsd_process_cpu_seconds_total{fleet=~\\\"$fleet\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Proxy CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident memory of the scalwsd worker of each pod.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":37},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"scalwsd_process_resident_memory_bytes{fleet=~\\\"$fleet\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Proxy memory\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalwsd_resources, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Namespace\",\"multi\":true,\"name\":\"namespace\",\"query\":\"label_values(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\"}, route_namespace)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Ingress or route\",\"multi\":true,\"name\":\"route\",\"query\":\"label_values(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\"}, route_name)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS traffic\",\"uid\":\"scalws-traffic\"}"
+  scalws-traffic.json: "{\"annotations\":{\"list\":[]},\"description\":\"Requests, errors and latency by Ingress, route and backend Service, and the proxies' CPU and memory.\",\"editable\":true,\"graphTooltip\":1,\"panels\":[{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":0},\"id\":1,\"panels\":[],\"title\":\"Selected Ingresses and routes\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By status code, including the proxy's own responses. 499 means that the client disconnected.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":1},\"id\":2,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (code) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{code}}\",\"refId\":\"A\"}],\"title\":\"Requests\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response. The highest bucket is 10 s.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":1},\"id\":3,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.9, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p90\",\"refId\":\"B\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"C\"}],\"title\":\"Request duration\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the first attempt to the response headers or a failure, including retries.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":1},\"id\":4,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p99\",\"refId\":\"A\"},{\"expr\":\"histogram_quantile(0.9, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p90\",\"refId\":\"B\"},{\"expr\":\"histogram_quantile(0.5, sum by (le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"p50\",\"refId\":\"C\"}],\"title\":\"Upstream duration\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":9},\"id\":5,\"panels\":[],\"title\":\"By object (top 20)\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"_overflow stands for the series beyond --route-metrics-limit.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":10},\"id\":6,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Requests by object\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses. Objects without any are not shown.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":10},\"id\":7,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", code=~\\\"5..\\\"}[$__rate_interval])) / sum by (route_kind, route_namespace, route_name) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Errors by object\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the request headers to the end of the response.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":10},\"id\":8,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, histogram_quantile(0.99, sum by (route_kind, route_namespace, route_name, le) (rate(scalwsd_route_request_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))))\",\"legendFormat\":\"{{route_kind}} {{route_namespace}}/{{route_name}}\",\"refId\":\"A\"}],\"title\":\"Request duration by object, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":18},\"id\":9,\"panels\":[],\"title\":\"By backend Service (top 20)\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Select one route to compare a canary with its main Service.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":19},\"id\":10,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Requests by backend\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The fraction of 5xx responses, including 503 for a Service without endpoints.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":19},\"id\":11,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\", code=~\\\"5..\\\"}[$__rate_interval])) / sum by (backend) (rate(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Errors by backend\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From the first attempt to the response headers or a failure.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":19},\"id\":12,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"topk(20, histogram_quantile(0.99, sum by (backend, le) (rate(scalwsd_route_upstream_duration_seconds_bucket{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\", backend!=\\\"\\\"}[$__rate_interval]))))\",\"legendFormat\":\"{{backend}}\",\"refId\":\"A\"}],\"title\":\"Upstream duration by backend, p99\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":27},\"id\":13,\"panels\":[],\"title\":\"Throughput and refused objects\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Body bytes, counted when a request ends.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"Bps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":28},\"id\":14,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(scalwsd_route_response_bytes_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"responses\",\"refId\":\"A\"},{\"expr\":\"sum(rate(scalwsd_route_request_bytes_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\", route_name=~\\\"$route\\\"}[$__rate_interval]))\",\"legendFormat\":\"requests\",\"refId\":\"B\"}],\"title\":\"Throughput\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Objects that the controller refuses to serve, in every fleet and namespace. Run scalwsctl why.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":28},\"id\":15,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (object_kind, object_namespace, object_name) (scalws_controller_object_refused)\",\"legendFormat\":\"{{object_kind}} {{object_namespace}}/{{object_name}}\",\"refId\":\"A\"}],\"title\":\"Refused objects\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":36},\"id\":19,\"panels\":[],\"title\":\"Certificates, changes and reason codes\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Of the certificates that the objects of a namespace are served with. Negative once one has expired.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":37},\"id\":20,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"bottomk(20, min by (object_namespace) (scalws_controller_namespace_certificate_expiration_timestamp_seconds{object_namespace=~\\\"$namespace\\\"}) - time())\",\"legendFormat\":\"{{object_namespace}}\",\"refId\":\"A\"}],\"title\":\"Time until the first certificate expires\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"From a change to its ACK by a proxy, for all routes of the fleet.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":37},\"id\":21,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket{fleet=~\\\"$fleet\\\"}[$__rate_interval])))\",\"legendFormat\":\"{{fleet}} {{lane}}\",\"refId\":\"A\"}],\"title\":\"Push lag, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"By reason code, for all routes of the fleet.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"reqps\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":37},\"id\":22,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (reason) (rate(scalwsd_local_responses_total{fleet=~\\\"$fleet\\\", reason!=\\\"health_check\\\"}[$__rate_interval])) > 0\",\"legendFormat\":\"{{reason}}\",\"refId\":\"A\"}],\"title\":\"Responses that the proxy generated\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":45},\"id\":16,\"panels\":[],\"title\":\"Proxies\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The scalwsd worker of each pod, for all routes. 100% is one core.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":46},\"id\":17,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(scalwsd_process_cpu_seconds_total{fleet=~\\\"$fleet\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Proxy CPU\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Resident memory of the scalwsd worker of each pod.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"palette-classic\"},\"custom\":{\"fillOpacity\":8},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":46},\"id\":18,\"options\":{\"legend\":{\"calcs\":[],\"displayMode\":\"list\",\"placement\":\"bottom\",\"showLegend\":true},\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"scalwsd_process_resident_memory_bytes{fleet=~\\\"$fleet\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Proxy memory\",\"type\":\"timeseries\"}],\"refresh\":\"30s\",\"schemaVersion\":39,\"tags\":[\"scalws\",\"ingress\"],\"templating\":{\"list\":[{\"label\":\"Data source\",\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Fleet\",\"multi\":true,\"name\":\"fleet\",\"query\":\"label_values(scalwsd_resources, fleet)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Namespace\",\"multi\":true,\"name\":\"namespace\",\"query\":\"label_values(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\"}, route_namespace)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"},{\"allValue\":\".*\",\"current\":{\"text\":\"All\",\"value\":\"$__all\"},\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"includeAll\":true,\"label\":\"Ingress or route\",\"multi\":true,\"name\":\"route\",\"query\":\"label_values(scalwsd_route_requests_total{fleet=~\\\"$fleet\\\", route_namespace=~\\\"$namespace\\\"}, route_name)\",\"refresh\":2,\"sort\":1,\"type\":\"query\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"ScalWS traffic\",\"uid\":\"scalws-traffic\"}"
 ---
 # Source: scalws/templates/gateway-fleets.yaml
 # Without admission-policy.yaml, this role could run any pod as any service account and delete any Service.
@@ -304,6 +305,53 @@ rules:
 - {apiGroups: [networking.k8s.io], resources: [ingressclasses], verbs: [list, watch]}
 - {apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses], verbs: [list, watch]}
 - {apiGroups: [gateway.networking.k8s.io], resources: [gatewayclasses/status], verbs: [patch]}
+---
+# Source: scalws/templates/user-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-admin
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+- {apiGroups: [gateway.networking.k8s.io], resources: ["referencegrants"], verbs: ["create","update","patch","delete","deletecollection"]}
+---
+# Source: scalws/templates/user-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-edit
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+- {apiGroups: [scalws.io], resources: ["routepolicies"], verbs: ["create","update","patch","delete","deletecollection"]}
+- {apiGroups: [gateway.networking.k8s.io], resources: ["httproutes","grpcroutes","tlsroutes","tcproutes","udproutes","backendtlspolicies"], verbs: ["create","update","patch","delete","deletecollection"]}
+---
+# Source: scalws/templates/user-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: scalws-system-scalws-view
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+- {apiGroups: [scalws.io], resources: ["routepolicies","proxyfleets","proxyfleettemplates"], verbs: ["get","list","watch"]}
+- {apiGroups: [gateway.networking.k8s.io], resources: ["httproutes","grpcroutes","tlsroutes","tcproutes","udproutes","backendtlspolicies","gateways","listenersets","referencegrants"], verbs: ["get","list","watch"]}
 ---
 # Source: scalws/templates/webhook.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -444,6 +492,25 @@ rules:
   resourceNames: [scalws-ca-bundle]
   verbs: [get]
 ---
+# Source: scalws/templates/tenants.yaml
+# This only reaches the port. A request also needs a token, which the role `edit` can create for its own namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: scalws-tenants
+  namespace: "scalws-system"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+rules:
+- apiGroups: [""]
+  resources: [services/proxy]
+  resourceNames: ["https:scalws-tenants:https"]
+  verbs: [get, create]
+---
 # Source: scalws/templates/acme.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -556,6 +623,22 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controll
 subjects:
 - {kind: ServiceAccount, name: scalws-controller, namespace: scalws-system}
 ---
+# Source: scalws/templates/tenants.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: scalws-tenants
+  namespace: "scalws-system"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-tenants}
+subjects:
+- {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}
+---
 # Source: scalws/templates/controller.yaml
 # Agents discover replicas through this headless Service. Unready replicas are included because they redirect agents to the leader.
 apiVersion: v1
@@ -656,6 +739,26 @@ spec:
   - {name: tls-853, port: 853, targetPort: 853}
   - {name: tcp-53, port: 53, targetPort: 53}
   - {name: udp-53, port: 53, targetPort: 53, protocol: UDP}
+---
+# Source: scalws/templates/tenants.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: scalws-tenants
+  namespace: "scalws-system"
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+spec:
+  selector:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/component: controller
+  ports:
+  - {name: https, port: 443, targetPort: tenants}
 ---
 # Source: scalws/templates/webhook.yaml
 apiVersion: v1
@@ -773,6 +876,7 @@ spec:
         - --metrics-listen=[::]:9445
         - --status-listen=127.0.0.1:9446
         - --status-page
+        - --tenant-listen=[::]:9447
         - --log=json
         - --webhook-listen=[::]:8443
         - --webhook-service=scalws-system/scalws-webhook
@@ -818,6 +922,7 @@ spec:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
+        - {name: tenants, containerPort: 9447}
         - {name: webhook, containerPort: 8443}
         livenessProbe:
           failureThreshold: 6
@@ -1302,6 +1407,8 @@ metadata:
     release: prometheus
 spec:
   namespaceSelector: {matchNames: ["shop","blog"]}
+  # A proxy with 500 routes has about 17,000 series.
+  sampleLimit: 20000
   selector:
     matchLabels:
       app.kubernetes.io/name: scalws
@@ -1311,6 +1418,12 @@ spec:
   - port: metrics
     interval: 15s
     relabelings:
+    # A tenant can give any pod these labels. A target without a `fleet` label could export the series of any fleet.
+    - action: keep
+      sourceLabels:
+      - __meta_kubernetes_pod_label_gateway_networking_k8s_io_gateway_name
+      - __meta_kubernetes_pod_label_scalws_io_gateway_fleet
+      regex: .+;.*-.+
     # The controller calls the fleet NAMESPACE/gateway_NAME_HASH.
     - action: replace
       targetLabel: fleet
@@ -1325,9 +1438,13 @@ spec:
       replacement: east
       targetLabel: cluster
     scrapeTimeout: 5s
-    # A tenant can give any pod these labels. It must not be able to silence an alert with a controller's metrics.
     metricRelabelings:
-    - {action: drop, sourceLabels: [__name__], regex: scalws_controller_.*}
+    - {action: keep, sourceLabels: [__name__], regex: (scalwsd|scalws_agent)_.*}
+    # Keeps the series of routes only if they are in the pod's namespace, so that no tenant can speak for another.
+    - {action: replace, sourceLabels: [namespace], targetLabel: __tmp_owner}
+    - {action: replace, sourceLabels: [route_namespace], regex: "([^_].*)", targetLabel: __tmp_owner}
+    - {action: keepequal, sourceLabels: [namespace], targetLabel: __tmp_owner}
+    - {action: labeldrop, regex: __tmp_owner}
     - action: drop
       regex: process_.*
       sourceLabels:
@@ -1350,9 +1467,172 @@ spec:
   groups:
   - name: scalws
     rules:
+    - expr: clamp_min(sum by (fleet) (rate(scalwsd_requests_total[2m])) - sum by (fleet)
+        (rate(scalwsd_local_responses_total{reason="health_check"}[2m])), 0)
+      record: fleet:scalws_requests:rate2m
+    - expr: clamp_min(fleet:scalws_requests:rate2m - sum by (fleet) (rate(scalwsd_requests_total{code=~"4xx|5xx"}[2m])),
+        0)
+      record: fleet:scalws_successful_requests:rate2m
+    - expr: quantile_over_time(0.5, fleet:scalws_successful_requests:rate2m[30m])
+      record: fleet:scalws_successful_requests:median30m
+    - expr: sum by (fleet, reason) (rate(scalwsd_local_responses_total{reason!~"health_check|redirect|preflight|acme_challenge"}[2m]))
+      record: fleet_reason:scalws_local_responses:rate2m
+    - expr: sum by (fleet) (rate(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[5m]))
+        / sum by (fleet) (rate(scalwsd_requests_total[5m]))
+      record: fleet:scalws_failed_requests:ratio_rate5m
+    - expr: sum by (fleet) (rate(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[30m]))
+        / sum by (fleet) (rate(scalwsd_requests_total[30m]))
+      record: fleet:scalws_failed_requests:ratio_rate30m
+    - expr: sum by (fleet) (rate(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[1h]))
+        / sum by (fleet) (rate(scalwsd_requests_total[1h]))
+      record: fleet:scalws_failed_requests:ratio_rate1h
+    - expr: sum by (fleet) (rate(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[6h]))
+        / sum by (fleet) (rate(scalwsd_requests_total[6h]))
+      record: fleet:scalws_failed_requests:ratio_rate6h
+    - expr: sum by (fleet) (rate(scalws_controller_fleet_changes_total{result="late"}[5m]))
+        / sum by (fleet) (rate(scalws_controller_fleet_changes_total[5m]))
+      record: fleet:scalws_late_changes:ratio_rate5m
+    - expr: sum by (fleet) (rate(scalws_controller_fleet_changes_total{result="late"}[30m]))
+        / sum by (fleet) (rate(scalws_controller_fleet_changes_total[30m]))
+      record: fleet:scalws_late_changes:ratio_rate30m
+    - expr: sum by (fleet) (rate(scalws_controller_fleet_changes_total{result="late"}[1h]))
+        / sum by (fleet) (rate(scalws_controller_fleet_changes_total[1h]))
+      record: fleet:scalws_late_changes:ratio_rate1h
+    - expr: sum by (fleet) (rate(scalws_controller_fleet_changes_total{result="late"}[6h]))
+        / sum by (fleet) (rate(scalws_controller_fleet_changes_total[6h]))
+      record: fleet:scalws_late_changes:ratio_rate6h
+    - alert: ScalwsFleetDown
+      annotations:
+        description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
+        runbook_url: docs/guides/alerts.md#scalwsfleetdown
+        summary: Fleet {{ $labels.fleet }} has routes and no proxy that serves them.
+      expr: max by (fleet) (scalws_controller_proxies_serving) == 0 and max by (fleet)
+        (scalws_controller_routes) > 0
+      for: 1m
+      labels:
+        severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{
+          end }}'
+    - alert: ScalwsRequestsFailing
+      annotations:
+        description: '{{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet=''%s''}
+          > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first
+          | label "reason" }}.{{ else }}The backends send these responses.{{ end }} Run
+          `scalwsctl history`.'
+        runbook_url: docs/guides/alerts.md#scalwsrequestsfailing
+        summary: Almost all requests to fleet {{ $labels.fleet }} get 4xx or 5xx.
+      expr: |-
+        fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_requests:rate2m >= 0.05)
+        and on (fleet) (
+          fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_successful_requests:median30m >= 1)
+          or ALERTS{alertname="ScalwsRequestsFailing", alertstate="firing"}
+        )
+      for: 1m
+      labels:
+        severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{
+          end }}'
+    - alert: ScalwsTrafficLost
+      annotations:
+        description: Its proxies are running. Check DNS, the load balancer and TLS handshakes.
+        runbook_url: docs/guides/alerts.md#scalwstrafficlost
+        summary: Requests have stopped reaching fleet {{ $labels.fleet }}.
+      expr: |-
+        fleet:scalws_requests:rate2m < 0.05
+        and on (fleet) (fleet:scalws_successful_requests:median30m >= 1 or ALERTS{alertname="ScalwsTrafficLost", alertstate="firing"})
+      for: 2m
+      labels:
+        severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{
+          end }}'
+    - alert: ScalwsRequestsBurnFast
+      annotations:
+        description: '{{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet=''%s'',reason=~''overloaded|basic_busy|not_live''}
+          > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first
+          | label "reason" }}.{{ else }}None failed in the last two minutes.{{ end }}
+          Run `scalwsctl status`.'
+        runbook_url: docs/guides/alerts.md#scalwsrequestsburnfast
+        summary: The proxies of fleet {{ $labels.fleet }} failed over 1.44% of requests
+          in the last hour.
+      expr: |-
+        fleet:scalws_failed_requests:ratio_rate1h > 14.4 * 0.001 and fleet:scalws_failed_requests:ratio_rate5m > 14.4 * 0.001
+        and sum by (fleet) (increase(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[1h])) >= 20
+      for: 2m
+      labels:
+        severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{
+          end }}'
+    - alert: ScalwsRequestsBurnSlow
+      annotations:
+        description: '{{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet=''%s'',reason=~''overloaded|basic_busy|not_live''}
+          > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first
+          | label "reason" }}.{{ else }}None failed in the last two minutes.{{ end }}
+          Run `scalwsctl status`.'
+        runbook_url: docs/guides/alerts.md#scalwsrequestsburnslow
+        summary: The proxies of fleet {{ $labels.fleet }} failed over 0.6% of requests
+          in the last six hours.
+      expr: |-
+        fleet:scalws_failed_requests:ratio_rate6h > 6 * 0.001 and fleet:scalws_failed_requests:ratio_rate30m > 6 * 0.001
+        and sum by (fleet) (increase(scalwsd_local_responses_total{reason=~"overloaded|basic_busy|not_live"}[6h])) >= 20
+      for: 15m
+      labels:
+        severity: warning
+    - alert: ScalwsChangesBurnFast
+      annotations:
+        description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
+        runbook_url: docs/guides/alerts.md#scalwschangesburnfast
+        summary: Over 14.4% of the changes to fleet {{ $labels.fleet }} in the last hour
+          were not live within a second.
+      expr: |-
+        fleet:scalws_late_changes:ratio_rate1h > 14.4 * 0.01 and fleet:scalws_late_changes:ratio_rate5m > 14.4 * 0.01
+        and sum by (fleet) (increase(scalws_controller_fleet_changes_total{result="late"}[1h])) >= 20
+      for: 2m
+      labels:
+        severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{
+          end }}'
+    - alert: ScalwsChangesBurnSlow
+      annotations:
+        description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
+        runbook_url: docs/guides/alerts.md#scalwschangesburnslow
+        summary: Over 6% of the changes to fleet {{ $labels.fleet }} in the last six hours
+          were not live within a second.
+      expr: |-
+        fleet:scalws_late_changes:ratio_rate6h > 6 * 0.01 and fleet:scalws_late_changes:ratio_rate30m > 6 * 0.01
+        and sum by (fleet) (increase(scalws_controller_fleet_changes_total{result="late"}[6h])) >= 20
+      for: 15m
+      labels:
+        severity: warning
+    - alert: ScalwsProxyRestarted
+      annotations:
+        description: It crashed, hung or ran out of memory. Read the log of that pod.
+        runbook_url: docs/guides/alerts.md#scalwsproxyrestarted
+        summary: scalwsd restarted in pod {{ $labels.pod }} of fleet {{ $labels.fleet
+          }}, and closed its connections.
+      expr: max by (fleet, pod) (changes(scalwsd_process_start_time_seconds[15m])) > 0
+      labels:
+        severity: warning
+    - alert: ScalwsBackendUnavailable
+      annotations:
+        description: The Service does not exist, selects no pod, or its pods are not ready.
+          Run `scalwsctl why` on it.
+        runbook_url: docs/guides/alerts.md#scalwsbackendunavailable
+        summary: '{{ $labels.object_kind }} {{ $labels.object_namespace }}/{{ $labels.object_name
+          }} has a backend without a ready endpoint.'
+      expr: max by (object_kind, object_namespace, object_name) (scalws_controller_object_without_backend)
+        > 0
+      for: 5m
+      labels:
+        severity: warning
+    - alert: ScalwsDrainIncomplete
+      annotations:
+        description: WebSockets and streams are closed at the timeout. Raise `fleet.drain.timeoutSeconds`
+          if clients do not reconnect.
+        runbook_url: docs/guides/alerts.md#scalwsdrainincomplete
+        summary: A terminating proxy of fleet {{ $labels.fleet }} had connections that
+          outlast its drain.
+      expr: max by (fleet) (max_over_time(scalwsd_connections_undrained[10m])) > 0
+      labels:
+        severity: info
     - alert: ScalwsProxyStuck
       annotations:
         description: It may serve old routes and endpoints. Run `scalwsctl agents`.
+        runbook_url: docs/guides/alerts.md#scalwsproxystuck
         summary: Proxy {{ $labels.pod }}{{ with $labels.node }} on node {{ . }}{{ end
           }} of fleet {{ $labels.fleet }} is not current.
       expr: max by (fleet, pod, node) (label_replace(scalws_controller_agent_stuck, "pod",
@@ -1363,26 +1643,18 @@ spec:
     - alert: ScalwsFleetStuck
       annotations:
         description: They serve their last configuration. Run `scalwsctl agents`.
+        runbook_url: docs/guides/alerts.md#scalwsfleetstuck
         summary: No proxy of fleet {{ $labels.fleet }} is applying changes.
       expr: sum by (fleet) (scalws_controller_agents{state=~"current|not_live"}) / sum
         by (fleet) (scalws_controller_agents) == 0
       for: 2m
-      labels:
-        severity: critical
-    - alert: ScalwsPushSlow
-      annotations:
-        description: The dashboard shows the slow stage.
-        summary: Changes of {{ $labels.lane }} take over a second to become live in fleet
-          {{ $labels.fleet }}.
-      expr: histogram_quantile(0.99, sum by (fleet, lane, le) (rate(scalws_controller_push_lag_seconds_bucket[5m])))
-        > 1
-      for: 10m
       labels:
         severity: warning
     - alert: ScalwsNoLeader
       annotations:
         description: Proxies keep their last configuration and new ones stay unready.
           Run `scalwsctl check`.
+        runbook_url: docs/guides/alerts.md#scalwsnoleader
         summary: No controller is the leader, or the leader is not scraped.
       expr: (sum by (namespace) (scalws_controller_leader) or 0 * sum by (namespace) (max_over_time(scalws_controller_leader[1h]))
         or absent(sum(max_over_time(scalws_controller_leader[1h]))) - 1) == 0
@@ -1392,6 +1664,7 @@ spec:
     - alert: ScalwsUpdatesPaused
       annotations:
         description: If the deletion is intended, run `scalwsctl confirm`.
+        runbook_url: docs/guides/alerts.md#scalwsupdatespaused
         summary: The controller detected a mass deletion and paused updates.
       expr: max(scalws_controller_updates_paused and scalws_controller_leader == 1) >
         0
@@ -1401,26 +1674,29 @@ spec:
     - alert: ScalwsDeletionUnconfirmed
       annotations:
         description: The routes stay until you restore it or run `scalwsctl confirm`.
+        runbook_url: docs/guides/alerts.md#scalwsdeletionunconfirmed
         summary: A class or CRD that most routes depend on was deleted.
       expr: max(scalws_controller_deletions_unconfirmed and scalws_controller_leader ==
         1) > 0
       for: 2m
       labels:
-        severity: critical
+        severity: warning
     - alert: ScalwsRolloutStalled
       annotations:
         description: Its proxies keep the last good settings. Run `scalwsctl status` for
           the cause.
+        runbook_url: docs/guides/alerts.md#scalwsrolloutstalled
         summary: Fleet {{ $labels.fleet }} does not serve the settings of its ProxyFleet
           ({{ $labels.reason }}).
       expr: max by (fleet, reason) (scalws_controller_rollout_stalled and ignoring (fleet,
         reason) scalws_controller_leader == 1) > 0
       for: 1m
       labels:
-        severity: critical
+        severity: warning
     - alert: ScalwsWatchFailing
       annotations:
         description: It does not see their changes. Run `scalwsctl check`.
+        runbook_url: docs/guides/alerts.md#scalwswatchfailing
         summary: A controller cannot watch objects of kind {{ $labels.kind }}.
       expr: max by (kind) (scalws_controller_watches{state=~"waiting|listing"}) > 0
       for: 5m
@@ -1430,6 +1706,7 @@ spec:
       annotations:
         description: Object status may be stale; traffic is not affected. Run `scalwsctl
           check`.
+        runbook_url: docs/guides/alerts.md#scalwsstatusbehind
         summary: The status and Event write queue has not drained for 30 minutes.
       expr: max(scalws_controller_status_queue_depth) > 0
       for: 30m
@@ -1438,6 +1715,7 @@ spec:
     - alert: ScalwsCertificateExpiring
       annotations:
         description: Pushes stop when it expires. Check that pod's log.
+        runbook_url: docs/guides/alerts.md#scalwscertificateexpiring
         summary: The certificate of {{ or $labels.pod $labels.instance }} was not renewed.
       expr: |-
         min by (namespace, pod, instance) (
@@ -1449,6 +1727,7 @@ spec:
     - alert: ScalwsCAExpiring
       annotations:
         description: All pushes stop when it expires. Check the leader's log.
+        runbook_url: docs/guides/alerts.md#scalwscaexpiring
         summary: The CA that signs agent certificates was not rotated.
       expr: min(scalws_controller_ca_expiration_timestamp_seconds > 0) - time() < 1209600
       for: 5m
@@ -1457,6 +1736,7 @@ spec:
     - alert: ScalwsHostCertificateExpiring
       annotations:
         description: Renew them. `scalwsctl status` names the Secrets.
+        runbook_url: docs/guides/alerts.md#scalwshostcertificateexpiring
         summary: Hosts are served with {{ $labels.state }} certificates.
       expr: max by (state) (scalws_controller_tls_certificates{state!="valid"}) > 0
       for: 5m
@@ -1466,6 +1746,7 @@ spec:
       annotations:
         description: Their current certificates are served until they expire. Run `scalwsctl
           status`.
+        runbook_url: docs/guides/alerts.md#scalwsrenewalfailing
         summary: ACME renewal is failing for {{ $value }} host(s).
       expr: max(scalws_controller_acme_failing_renewals) > 0
       for: 1h
@@ -1474,6 +1755,7 @@ spec:
     - alert: ScalwsRouteErrors
       annotations:
         description: This includes backend errors. Run `scalwsctl why` on it.
+        runbook_url: docs/guides/alerts.md#scalwsrouteerrors
         summary: '{{ $labels.route_kind }} {{ $labels.route_namespace }}/{{ $labels.route_name
           }} fails {{ $value | humanizePercentage }} of requests with 5xx.'
       expr: |-
@@ -1485,6 +1767,7 @@ spec:
     - alert: ScalwsObjectRefused
       annotations:
         description: It is not served. Run `scalwsctl why` on it.
+        runbook_url: docs/guides/alerts.md#scalwsobjectrefused
         summary: '{{ $labels.object_kind }} {{ with $labels.object_namespace }}{{ . }}/{{
           end }}{{ $labels.object_name }} is refused.'
       expr: max by (object_kind, object_namespace, object_name) (scalws_controller_object_refused)
@@ -1496,6 +1779,7 @@ spec:
       annotations:
         description: It forwards to cluster IPs, without session affinity. Run `scalwsctl
           check`.
+        runbook_url: docs/guides/alerts.md#scalwsendpointsstale
         summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current
           endpoints for over a minute.
       expr: max by (fleet, pod) (scalwsd_endpoints_stale_seconds) > 60
@@ -1504,11 +1788,12 @@ spec:
     - alert: ScalwsProxyOverloaded
       annotations:
         description: Look for a stuck backend or a heavy client, or add proxies.
+        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
         summary: Fleet {{ $labels.fleet }} refuses work ({{ $labels.reason }}).
       expr: |-
         sum by (fleet, reason) (
           rate(scalwsd_overload_refusals_total[5m])
-          or rate(scalwsd_requests_denied_total{reason=~"basic_busy|regex_budget"}[5m])
+          or rate(scalwsd_local_responses_total{reason=~"basic_busy|regex_budget"}[5m])
           or label_replace(rate(scalwsd_upstream_retries_refused_total[5m]), "reason", "retry_budget", "", "")
         ) > 0
       for: 10m

@@ -14,6 +14,7 @@ spec:
   - name: {{ $group.name }}
     rules:
     {{- range $group.rules }}
+    {{- with .annotations }}{{ $_ := set . "runbook_url" (print $.Values.prometheusRule.runbookPrefix .runbook_url) }}{{ end }}
     {{- if not (has .alert $.Values.prometheusRule.excludedAlerts) }}{{ list . | toYaml | nindent 4 }}{{ end }}
     {{- $unknown = without $unknown .alert }}
     {{- end }}

@@ -57,6 +57,9 @@ spec:
         {{- if .Values.controller.statusPage }}
         - --status-page
         {{- end }}
+        {{- if .Values.tenantAPI.enabled }}
+        - --tenant-listen=[::]:9447
+        {{- end }}
         - --log=json
         {{- if .Values.webhook.enabled }}
         - --webhook-listen=[::]:{{ .Values.webhook.port }}
@@ -119,6 +122,9 @@ spec:
         - {name: enrollment, containerPort: 9443}
         - {name: push, containerPort: 9444}
         - {name: metrics, containerPort: 9445}
+        {{- if .Values.tenantAPI.enabled }}
+        - {name: tenants, containerPort: 9447}
+        {{- end }}
         {{- if .Values.webhook.enabled }}
         - {name: webhook, containerPort: {{ .Values.webhook.port }}}
         {{- end }}

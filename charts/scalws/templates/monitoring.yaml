@@ -46,6 +46,8 @@ metadata:
     {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{- end }}
 spec:
   namespaceSelector: {{ with .Values.gatewayFleets.namespaces }}{matchNames: {{ toJson . }}}{{ else }}{any: true}{{ end }}
+  # A proxy with 500 routes has about 17,000 series.
+  sampleLimit: 20000
   selector:
     matchLabels:
       app.kubernetes.io/name: scalws
@@ -55,6 +57,12 @@ spec:
   - port: metrics
     interval: {{ .Values.serviceMonitor.interval }}
     relabelings:
+    # A tenant can give any pod these labels. A target without a `fleet` label could export the series of any fleet.
+    - action: keep
+      sourceLabels:
+      - __meta_kubernetes_pod_label_gateway_networking_k8s_io_gateway_name
+      - __meta_kubernetes_pod_label_scalws_io_gateway_fleet
+      regex: .+;.*-.+
     # The controller calls the fleet NAMESPACE/gateway_NAME_HASH.
     - action: replace
       targetLabel: fleet
@@ -67,9 +75,16 @@ spec:
     - {action: replace, targetLabel: node, sourceLabels: [__meta_kubernetes_pod_node_name]}
     {{- include "scalws.items" (list 4 .Values.serviceMonitor.relabelings) }}
     {{- include "scalws.fields" (list 4 (pick .Values.serviceMonitor "scrapeTimeout")) }}
-    # A tenant can give any pod these labels. It must not be able to silence an alert with a controller's metrics.
     metricRelabelings:
-    - {action: drop, sourceLabels: [__name__], regex: scalws_controller_.*}
+    - {action: keep, sourceLabels: [__name__], regex: (scalwsd|scalws_agent)_.*}
+    # Keeps the series of routes only if they are in the pod's namespace, so that no tenant can speak for another.
+    - {action: replace, sourceLabels: [namespace], targetLabel: __tmp_owner}
+    - {action: replace, sourceLabels: [route_namespace], regex: "([^_].*)", targetLabel: __tmp_owner}
+    {{- with .Values.serviceMonitor.trustedNamespaces }}
+    - {action: replace, sourceLabels: [namespace], regex: "({{ join "|" . }})", targetLabel: __tmp_owner}
+    {{- end }}
+    - {action: keepequal, sourceLabels: [namespace], targetLabel: __tmp_owner}
+    - {action: labeldrop, regex: __tmp_owner}
     {{- include "scalws.items" (list 4 .Values.serviceMonitor.metricRelabelings) }}
 {{- end }}
 {{- end }}

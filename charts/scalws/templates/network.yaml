@@ -22,6 +22,10 @@ spec:
     - podSelector:
         matchLabels: {{- include "scalws.controllerSelector" $ | nindent 10 }}
     {{- end }}
+  {{- if .Values.tenantAPI.enabled }}
+  - ports: [{port: tenants}]
+    {{- include "scalws.fields" (list 4 (dict "from" .Values.tenantAPI.from)) }}
+  {{- end }}
   {{- if .Values.webhook.enabled }}
   - ports: [{port: webhook}]
     {{- include "scalws.fields" (list 4 (dict "from" .Values.webhook.from)) }}
