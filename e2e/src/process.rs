@@ -234,7 +234,12 @@ impl Up {
 
     /// Runs `scalwsctl wait`, and fails unless everything is live within 30 s.
     pub fn wait(&self) -> Result<()> {
-        let output = self.wait_output("30s")?;
+        self.wait_within(Duration::from_secs(30))
+    }
+
+    /// Like [`Up::wait`], with another limit.
+    pub fn wait_within(&self, limit: Duration) -> Result<()> {
+        let output = self.wait_output(&format!("{}ms", limit.as_millis()))?;
         if !output.status.success() {
             bail!("wait: {}: {}\n{}", output.status, stderr(&output), self.logs());
         }

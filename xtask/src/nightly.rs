@@ -123,6 +123,11 @@ fn tests(job: Job, filter: &[String]) -> Result<()> {
     {
         eprintln!("cluster: the test that needs oauth2-proxy will not run: {why:#}");
     }
+    if tests.iter().any(|test| test.matches(&["tenants::"]))
+        && let Err(why) = cluster::build_status_tools()
+    {
+        eprintln!("cluster: the test that needs gwctl and kstatus will fail: {why:#}");
+    }
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     Runner { jobs, timeout: Duration::from_hours(1), env: &[("SCALWS_NIGHTLY", "1")] }.run(&tests)
 }

@@ -191,6 +191,12 @@ pub(crate) fn build_oauth2_proxy() -> Result<()> {
     build::tool(&machine::go()?, programs::OAUTH2_PROXY)
 }
 
+/// Builds gwctl and kstatus, which only a nightly test needs.
+pub(crate) fn build_status_tools() -> Result<()> {
+    let go = machine::go()?;
+    programs::STATUS_TOOLS.into_iter().try_for_each(|program| build::tool(&go, program))
+}
+
 /// Installs the Python clients and builds as much of a cluster as this machine can run. Tests that need more report
 /// themselves as not run.
 pub(crate) fn build_for_tests() -> Result<()> {

@@ -61,6 +61,12 @@ pub(super) const OTELCOL: Program = Program { module: "otelcol", ..program("otel
 pub(super) const OAUTH2_PROXY: Program =
     Program { module: "oauth2-proxy", ..program("oauth2-proxy", "github.com/oauth2-proxy/oauth2-proxy/v7") };
 
+/// Standard tools that read the status of our objects.
+pub(super) const STATUS_TOOLS: [Program; 2] = [
+    Program { module: "status-tools", ..program("gwctl", "sigs.k8s.io/gwctl") },
+    Program { module: "status-tools", ..program("kstatus", "./kstatus") },
+];
+
 /// How many of [`ALL`] are the control plane.
 const CONTROL_PLANE: usize = 3;
 

@@ -2,6 +2,9 @@
 
 mod browser;
 mod fixture;
+mod forgery;
+mod nightly;
+mod outages;
 mod page;
 mod prometheus;
 mod queries;

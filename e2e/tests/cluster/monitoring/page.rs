@@ -104,10 +104,18 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     stale?;
     browser.shows("#banner", "Live on")?;
     browser.tab_to("#pause")?;
-    for expected in ["Updates are paused", "Live on"] {
+    for expected in ["This page is not refreshing", "Live on"] {
         browser.press("Enter")?;
         browser.shows("#banner", expected)?;
     }
+
+    browser.value("location.hash = '#*'")?;
+    browser.shows("[aria-label='cart.example.com']", "Ingress/shop/cart")?;
+    browser.shows("[aria-label='news.example.com']", "shop/web:80")?;
+    is_usable(&mut browser, "routes", &["columnheader: Ready endpoints", "link: Ingress/shop/news"])?;
+    browser.value("document.querySelector('input').value = ''")?;
+    search(&mut browser, "news.example")?;
+    browser.shows("#banner", "1 route on 1 host")?;
 
     a_large_installation_fits(&mut browser)?;
 
@@ -136,9 +144,10 @@ fn a_large_installation_fits(browser: &mut Browser) -> Result<()> {
         ObjectStatus { reference, events, served: Some(Served::Refused), ..ObjectStatus::default() }
     };
     let agents = (0..500).map(agent).collect();
+    let rollout = Some(status::Rollout { state: status::RolloutState::Complete, message: "released".to_owned() });
     let overview = Overview {
         leading: true,
-        fleets: vec![FleetStatus { name: "scalws/default".to_owned(), agents, ..FleetStatus::default() }],
+        fleets: vec![FleetStatus { name: "scalws/default".to_owned(), agents, rollout, ..FleetStatus::default() }],
         objects: 10_000,
         troubled: 3_000,
         unserved: 3_000,
@@ -148,7 +157,7 @@ fn a_large_installation_fits(browser: &mut Browser) -> Result<()> {
     };
     browser.value(&format!("fetch = async () => Response.json({}); location.hash = ''", json!(overview)))?;
     browser.shows("#banner", "3,000 objects are not fully served; 200 proxies are not current")?;
-    is_usable(browser, "large", &["rowheader: proxy-0", "link: Ingress/shop/app-0"])?;
+    is_usable(browser, "large", &["rowheader: proxy-0", "link: Ingress/shop/app-0", "region: Rollouts"])?;
     let height = browser.value("document.documentElement.scrollHeight")?;
     ensure!(height.as_u64() < Some(2_500), "the page is {height} px high");
     browser.tab_to("[data-key='proxies with trouble'] summary")?;

@@ -8,16 +8,15 @@ use anyhow::{Context, Result, bail, ensure};
 use e2e::http_client::get;
 use e2e::process::send;
 use e2e::replicas::workload::STILL;
-use e2e::shop::ingress;
+use e2e::shop::{ingress, ingress_tls, tls_secret};
 use rustix::process::Signal;
 use serde_json::Value;
 use testkit::until;
 
 use crate::monitoring::fixture::{HTTP, LIMIT, MonitoringFixture};
 use crate::monitoring::has;
-use crate::monitoring::prometheus::Prometheus;
+use crate::monitoring::prometheus::{DIR, Prometheus};
 
-const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/scalws/monitoring");
 const STUCK: &str = "ScalwsProxyStuck";
 const DAY: f64 = 86_400.0;
 
@@ -43,14 +42,21 @@ fn rules() -> Result<Vec<Value>> {
 fn every_alert_fires_clears_and_has_a_runbook() -> Result<()> {
     let cases: Value = serde_saphyr::from_str(&file("alerts.test.yaml")?)?;
     for rule in rules()? {
+        if let Some(name) = rule["record"].as_str() {
+            let mut queries = items(&cases["tests"]).flat_map(|case| items(&case["promql_expr_test"]));
+            ensure!(queries.any(|query| text(&query["expr"]).contains(&format!("{name}{{"))), "{name} has no test");
+            continue;
+        }
         let name = text(&rule["alert"]);
         let is_covered = items(&cases["tests"]).any(|case| {
             let looks = items(&case["alert_rule_test"]).filter(|look| look["alertname"] == name);
-            looks.map(|look| items(&look["exp_alerts"]).count()).eq([0, 1, 0])
+            looks.map(|look| items(&look["exp_alerts"]).next().is_some()).eq([false, true, false])
         });
         ensure!(is_covered, "alerts.test.yaml has no case in which {name} is silent, fires and clears");
-        let guide = include_str!("../../../../docs/guides/monitoring.md");
-        ensure!(guide.contains(&format!("| `{name}` |")), "docs/guides/monitoring.md has no row for {name}");
+        let guide = include_str!("../../../../docs/guides/alerts.md");
+        ensure!(guide.contains(&format!("\n### {name}\n")), "docs/guides/alerts.md has no runbook for {name}");
+        let link = format!("docs/guides/alerts.md#{}", name.to_lowercase());
+        ensure!(rule["annotations"]["runbook_url"] == link, "{name} does not link to {link}");
     }
     if has("promtool", "the cases of the alerts") {
         let tested = Command::new("promtool").current_dir(DIR).args(["test", "rules", "alerts.test.yaml"]).output()?;
@@ -64,6 +70,8 @@ fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
     let has = |part| query.contains(part);
     if has("ca_expiration") {
         ("s", 300.0 * DAY..=366.0 * DAY)
+    } else if has("namespace_certificate") {
+        ("s", DAY..=f64::MAX)
     } else if has("_timestamp_seconds") {
         ("s", DAY / 2.0..=DAY + 600.0)
     } else if has(" / ") {
@@ -78,7 +86,7 @@ fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
         ("Bps", 0.0..=1e6)
     } else if has("_bytes") {
         ("bytes", 10.0..=1e6)
-    } else if has("requests_total") {
+    } else if has("requests_total") || has("responses_total") {
         ("reqps", 0.0..=1e3)
     } else if has("_total") {
         ("ops", 0.0..=1e2)
@@ -90,7 +98,7 @@ fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
 /// Checks that the query's metrics exist, and that its data fits its unit and legend.
 fn has_data(prometheus: &Prometheus, query: &str, legend: &str) -> Result<()> {
     for name in query
-        .split(|c: char| !c.is_alphanumeric() && c != '_')
+        .split(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | ':'))
         .filter(|word| word.starts_with("scalws") && word.contains('_'))
     {
         ensure!(!prometheus.query(name)?.is_empty(), "there is no {name}");
@@ -147,7 +155,14 @@ fn dashboard_queries(name: &str) -> Result<Vec<(String, String)>> {
 fn queries() -> Result<Vec<(String, String)>> {
     let mut queries = [dashboard_queries("dashboard.json")?, dashboard_queries("traffic-dashboard.json")?].concat();
     for rule in rules()? {
-        let measured = text(&rule["expr"]).rsplitn(3, ' ').nth(2).context("an alert ends with a comparison")?;
+        let expr = text(&rule["expr"]);
+        // A rule with several conditions has data only in an outage, which `outages` causes.
+        if rule["record"].is_string() || expr.contains("fleet:") || expr.contains("proxies_serving") {
+            let query = rule["record"].as_str().map(|name| format!("count({name})"));
+            queries.extend(query.map(|query| (query, String::new())));
+            continue;
+        }
+        let measured = expr.rsplitn(3, ' ').nth(2).context("an alert ends with a comparison")?;
         queries.push((measured.to_owned(), String::new()));
     }
     Ok(queries)
@@ -161,6 +176,10 @@ fn work(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
         .apply(&ingress("team", "refused", "refused.example.com", "still", 80).replace("metadata: {", typo))?;
     fixture.plane.kubectl(&["create", "service", "clusterip", "empty", "--tcp=80", "--namespace=team"])?;
     fixture.plane.apply(&ingress("team", "broken", "broken.example.com", "empty", 80))?;
+    let (_, secret) = tls_secret("team", "tls", "tls.example.com")?;
+    fixture
+        .plane
+        .apply(&format!("{secret}\n---\n{}", ingress_tls("team", "tls", "tls.example.com", "still", 80, "tls")))?;
     fixture.runtime.block_on(fixture.workload.change_path(0, 1))?;
     fixture.runtime.block_on(fixture.workload.move_endpoint(1, 1))?;
     let send_requests = || {
@@ -175,6 +194,7 @@ fn work(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
             Ok(!prometheus.query(&query)?.is_empty())
         })?;
     }
+    fixture.runtime.block_on(fixture.workload.move_endpoint(1, 2))?;
     (0..300).try_for_each(|_| send_requests())?;
     until(LIMIT, "the agent exports the failed requests of scalwsd", || {
         Ok(!prometheus.query(r#"scalwsd_requests_total{code="5xx"} >= 300"#)?.is_empty())
@@ -207,7 +227,7 @@ fn every_query_has_data_and_the_alert_names_a_stopped_proxy() -> Result<()> {
         return Ok(());
     }
     let Some(fixture) = MonitoringFixture::start(what)? else { return Ok(()) };
-    let prometheus = Prometheus::start(&fixture, &format!("{DIR}/alerts.yaml"))?;
+    let prometheus = Prometheus::start(&fixture, &file("alerts.yaml")?)?;
     work(&fixture, &prometheus)?;
     let is_clear = || Ok(prometheus.alerts(STUCK)?.is_empty());
     until(LIMIT, "no proxy is stuck", is_clear)?;

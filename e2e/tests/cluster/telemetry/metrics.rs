@@ -31,7 +31,7 @@ const OUTLIERS: &str = "it needs an endpoint that hangs for seconds; the tests o
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 21] = [
+const STAY: [(&str, &str); 22] = [
     ("scalws_controller_webhook_requests", WEBHOOK),
     ("scalws_controller_webhook_review_seconds", WEBHOOK),
     ("scalws_controller_acme_hosts", ACME),
@@ -48,6 +48,7 @@ const STAY: [(&str, &str); 21] = [
     ("scalwsd_upstream_members_ejected", OUTLIERS),
     ("scalwsd_overload_refusals", "it needs an overloaded proxy; the tests of scalwsd move it"),
     ("scalwsd_upstream_retries_refused", "it needs over 10 retries to one backend; the tests of scalwsd move it"),
+    ("scalwsd_connections_undrained", "it needs a proxy that shuts down; monitoring/outages.rs checks it"),
     ("scalwsd_streams", STREAMS),
     ("scalwsd_streams_active", STREAMS),
     ("scalwsd_stream_bytes", STREAMS),
@@ -123,6 +124,7 @@ fn stopped_agent(fixture: &TelemetryFixture) -> Result<()> {
     fixture.becomes("scalws_controller_oldest_unacknowledged_seconds lane=configuration", |age| age > Some(1.1))?;
     fixture.is("scalws_controller_agent_stuck agent=agent-0", 1)?;
     fixture.is("scalws_controller_queue_depth queue=push", 1)?;
+    fixture.rises("scalws_controller_fleet_changes_total result=late")?;
     kill_process(agent, Signal::CONT)?;
     fixture.becomes("scalws_controller_push_lag_seconds_sum", |lag| lag > Some(1.1))?;
     fixture.becomes("scalws_controller_agent_stuck", |named| named.is_none())?;
@@ -170,7 +172,7 @@ fn requests(fixture: &TelemetryFixture) -> Result<()> {
     fixture.is("scalws_controller_member_sets", 13)?;
     fixture.settled(1)?;
     let _denied = send(HTTP, "GET / HTTP/1.1\r\nhost: listed.example.com\r\n\r\n")?;
-    fixture.is("scalwsd_requests_denied_total reason=address", 1)?;
+    fixture.is("scalwsd_local_responses_total reason=address", 1)?;
     let _failed = send(HTTP, "GET / HTTP/1.1\r\nhost: closed.example.com\r\n\r\n")?;
     fixture.is("scalwsd_requests_total code=5xx", 1)?;
     fixture.is("scalwsd_requests_active", 0)?;
@@ -204,6 +206,7 @@ fn refusals(fixture: &TelemetryFixture) -> Result<()> {
 
     let lost = ingress(NAMESPACE, "lost", "lost.example.com", "no-such-service", 80);
     fixture.apply(&format!("{lost}\n---\n{}", route("scalws-test-refuse", &[1])))?;
+    fixture.is("scalws_controller_object_without_backend object_name=lost", 1)?;
     fixture.is("scalws_controller_agents state=not_live", 1)?;
     fixture.is("scalws_agent_not_live_resources", 1)
 }

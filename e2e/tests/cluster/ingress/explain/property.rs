@@ -190,7 +190,7 @@ fn is(fixture: &IngressFixture, outcome: &Outcome, reply: Option<&Reply>) -> boo
 
 fn kinds(outcome: &Outcome, request: &Request, explanation: &Explanation) -> Vec<String> {
     match outcome {
-        Outcome::Response { status: 413, why } if why.contains("authorization") => {
+        Outcome::Response { status: 413, why, .. } if why.contains("authorization") => {
             vec!["413 before authorization".to_owned()]
         }
         Outcome::Response { status, .. } | Outcome::Redirect { status, .. } => vec![status.to_string()],
