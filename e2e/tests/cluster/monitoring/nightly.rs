@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::release::{NAMESPACE, Release, charts};
+use e2e::http_client::get;
 use e2e::outage::Installation;
 use e2e::process::program;
 use e2e::swarm::Swarm;
@@ -108,7 +109,7 @@ fn the_page_works_with_1000_proxies_and_20000_routes() -> Result<()> {
         return Ok(());
     }
     let dir = tempfile::tempdir()?;
-    let manifests = ManifestSet::write(&dir.path().join("manifests"), ROUTES, false)?;
+    let manifests = ManifestSet::write(&dir.path().join("manifests"), 1, false)?;
     let supervisor = Supervisor::new(&dir.path().join("log"))?;
     let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
     let mut command = Command::new(program("scalws-controller")?);
@@ -118,12 +119,21 @@ fn the_page_works_with_1000_proxies_and_20000_routes() -> Result<()> {
     let _controller = supervisor.start_command(command, None)?;
     let mut swarm = Swarm::new(None)?.with_decoding_agents(1);
     swarm.grow(&supervisor, 1_000)?;
-    swarm.settled(1, ROUTES, Duration::from_mins(40))?;
-
+    swarm.settled(1, 1, Duration::from_mins(10))?;
     let mut browser = Browser::open(&format!("http://{address}/"))?;
+    eprintln!("1000 proxies: shown after {:.1?}", browser.shows("#view", "1000 of 1000 current")?);
+
+    // The page has most to show when no proxy is current. It also saves sending the routes 1,000 times.
+    drop(swarm);
+    let manifests = ManifestSet::write(manifests.dir(), ROUTES, false)?;
+    let runtime = tokio::runtime::Runtime::new()?;
+    until(Duration::from_mins(10), "all routes are translated", || {
+        let metrics = runtime.block_on(get(address.port(), "localhost", "/metrics"))?;
+        Ok(String::from_utf8_lossy(&metrics.body).contains(&format!("routes{{fleet=\"scalws/default\"}} {ROUTES}")))
+    })?;
     let host = manifests.host(ROUTES - 1);
     for (name, fragment, text) in [
-        ("overview", "#/".to_owned(), "1000 of 1000 current"),
+        ("overview", "#/".to_owned(), "0 of 1000 current"),
         ("routes", "#*".to_owned(), "Ready endpoints"),
         ("host", format!("#*{host}"), &*host),
     ] {
