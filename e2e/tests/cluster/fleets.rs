@@ -280,12 +280,14 @@ fn a_proxy_fleet_is_validated_and_reconciled() -> Result<()> {
     };
     // The generation depends on how the changes above were batched.
     let well = |text: &str| {
-        text.starts_with("0 ") && !text.starts_with("0 0") && text.ends_with(" Accepted Consented Live True True False")
+        text.starts_with("0 ")
+            && !text.starts_with("0 0")
+            && text.ends_with(" Accepted Consented Live Ready Reconciling True True False False True")
     };
     pod.until(TIMEOUT, "the leader writes the status", || Ok(well(&shown()?)))?;
     plane.kubectl(&["delete", "ingressclass", "edge"])?;
     pod.until(TIMEOUT, "the status reflects the deleted class", || {
-        Ok(shown()?.ends_with(" Accepted Consented Live True False False"))
+        Ok(shown()?.ends_with(" Accepted Consented Live Ready Reconciling True False False False True"))
     })?;
     let columns = plane.kubectl(&["get", "proxyfleets", "edge", "--namespace", "proxies", "--no-headers"])?;
     ensure!(words(columns.lines().next())[..3] == ["edge", "0", "0"], "{columns}");
