@@ -20,6 +20,7 @@
     /c | tell-c: 404 => 404 by c
     /c /dead | tell-c: hang up => errors | errors got x-code: 502
     /empty/x => errors | errors got /empty/x | errors got x-code: 503
+  findings: [empty NoEndpoints]
 
 - story: The size limit also applies to streamed bodies.
   of: [bug 98 https://github.com/traefik/traefik/issues/13078]
@@ -74,7 +75,7 @@
   findings: [b ServiceNotFound]
   then:
   - {services: {b: [one]}, requests: /b => one}
-  - {services: {b: []}, requests: /b => 503}
+  - {services: {b: []}, requests: /b => 503, findings: [b NoEndpoints]}
   - {services: {b: missing}, requests: /b => 503, findings: [b ServiceNotFound]}
   - {services: {b: [two]}, requests: /b => two}
 

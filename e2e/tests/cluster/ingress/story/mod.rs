@@ -62,30 +62,35 @@ fn number(of: &str) -> &str {
     of.split_once(" https://").map_or(of, |(number, _)| number)
 }
 
-#[test]
-fn every_story_passes() -> Result<()> {
-    let mut stories = stories()?;
-    let wanted = std::env::var("SCALWS_STORY").unwrap_or_default();
-    stories.retain(|story| story.title.contains(&wanted));
-    ensure!(!stories.is_empty(), "no story has {wanted:?} in its title");
-    let Some(fixture) = IngressFixture::start("the stories of Ingresses")? else { return Ok(()) };
-    // The next story would have to wait for the removal of a large one.
-    stories.sort_by_key(|story| story.steps.iter().map(Step::size).sum::<usize>() > 1_000);
-    let (mut failed, mut requests) = (Vec::new(), 0);
-    for story in &stories {
-        let mut runner = Runner::new(&fixture, None);
-        if let Err(error) = runner.run(&story.steps) {
-            runner.faults.push(format!("{error:#}"));
+/// One story has 10,000 Ingresses, whose status takes an unoptimized build most of a core.
+mod serial {
+    use super::*;
+
+    #[test]
+    fn every_story_passes() -> Result<()> {
+        let mut stories = stories()?;
+        let wanted = std::env::var("SCALWS_STORY").unwrap_or_default();
+        stories.retain(|story| story.title.contains(&wanted));
+        ensure!(!stories.is_empty(), "no story has {wanted:?} in its title");
+        let Some(fixture) = IngressFixture::start("the stories of Ingresses")? else { return Ok(()) };
+        // The next story would have to wait for the removal of a large one.
+        stories.sort_by_key(|story| story.steps.iter().map(Step::size).sum::<usize>() > 1_000);
+        let (mut failed, mut requests) = (Vec::new(), 0);
+        for story in &stories {
+            let mut runner = Runner::new(&fixture, None);
+            if let Err(error) = runner.run(&story.steps) {
+                runner.faults.push(format!("{error:#}"));
+            }
+            requests += runner.clients.requests;
+            if !runner.faults.is_empty() {
+                failed.push(format!("{}\n    {}", story.title, runner.faults.join("\n    ")));
+            }
         }
-        requests += runner.clients.requests;
-        if !runner.faults.is_empty() {
-            failed.push(format!("{}\n    {}", story.title, runner.faults.join("\n    ")));
-        }
+        eprintln!("{} of {} stories passed, with {requests} requests", stories.len() - failed.len(), stories.len());
+        ensure!(failed.is_empty(), "failed stories (select one with SCALWS_STORY=TEXT):\n{}", failed.join("\n"));
+        ensure!(!fixture.up.logs().contains("restarted "), "a process died:\n{}", fixture.up.logs());
+        Ok(())
     }
-    eprintln!("{} of {} stories passed, with {requests} requests", stories.len() - failed.len(), stories.len());
-    ensure!(failed.is_empty(), "failed stories (select one with SCALWS_STORY=TEXT):\n{}", failed.join("\n"));
-    ensure!(!fixture.up.logs().contains("restarted "), "a process died:\n{}", fixture.up.logs());
-    Ok(())
 }
 
 #[test]
