@@ -77,7 +77,7 @@ fn with_the_role_only(release: &Release, admin: &Operator) -> Result<Operator> {
     kubectl(release, "-n scalws-system create role look --verb=get,list --resource=deployments,leases,pods")?;
     kubectl(release, "-n scalws-system create rolebinding look --role=look --user=alex")?;
     until(TIMEOUT, "only the forwarding of a port is refused", || {
-        Ok(stderr(&on_call.command("wait")?.output()?).contains("pods/portforward"))
+        Ok(stderr(&on_call.command("status")?.output()?).contains("pods/portforward"))
     })?;
     admin.run("status --kubeconfig alex --context prod", 1, &["pods/portforward", "scalws-operator"])?;
     kubectl(release, "-n scalws-system delete rolebinding look")?;
