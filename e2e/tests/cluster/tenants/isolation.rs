@@ -195,7 +195,8 @@ pub(super) fn one_namespace_cannot_crowd_out_another(fixture: &Fixture) -> Resul
     let others = join_all((0..10).map(|_| modest.send("GET /v1/routes")));
     let (flood, others) = fixture.runtime.block_on(async { tokio::join!(flood, others) });
     let statuses = |all: Vec<Result<(u16, String)>>| all.into_iter().map(|it| Ok(it?.0)).collect::<Result<Vec<_>>>();
-    let (flood, others) = (statuses(flood)?, statuses(others)?);
+    let flood = statuses(flood)?;
+    let others = statuses(others)?;
     ensure!(flood.contains(&429) && flood.contains(&408) && others == [200; 10], "{flood:?} {others:?}");
     Ok(())
 }

@@ -143,7 +143,8 @@ impl Fixture {
         // A request reaches the follower half of the time.
         let values = "--set=controller.replicas=2,fleet.replicas=1,fleet.drain.delaySeconds=1,webhook.enabled=false";
         plane.helm(&[&["install", "scalws", &charts("scalws"), values], NAMESPACE].concat())?;
-        let (shop, bank) = (Team::new(&plane, "shop")?, Team::new(&plane, "bank")?);
+        let shop = Team::new(&plane, "shop")?;
+        let bank = Team::new(&plane, "bank")?;
         plane.apply(&tls_secret("bank", "vault-tls", "*.apps.example.com")?.1)?;
         plane.kubectl_stdin(BANK, &["apply", "--namespace=bank", "--filename=-"])?;
         let release = Release { plane };
