@@ -49,7 +49,7 @@ pub const TENANT_AUDIENCE: &str = "scalws.io/status";
 /// Replaces the name of another namespace in a response to a tenant.
 pub const OTHER_NAMESPACE: &str = "other-namespace";
 
-/// The header with that token. The API server does not forward `Authorization`.
+/// The header that carries a token for the tenant API. The API server does not forward `Authorization`.
 pub const TENANT_TOKEN_HEADER: &str = "x-scalws-token";
 
 /// The age in seconds at which the leader refreshes `status.lastConfirmedTime` of a ProxyFleet.

@@ -51,7 +51,7 @@ pub struct WaitResponse {
     /// The first 100 of those, by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<ObjectStatus>,
-    /// Why the first 100 objects with a backend that has no ready endpoint return 503 for it. They count as live.
+    /// Up to 100 problems that do not fail the wait: missing endpoints, warnings of served objects, ignored objects.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// The agents that were still behind at the timeout.
