@@ -417,6 +417,15 @@ spec:
                         maxLength: 256
                         pattern: ^[-A-Za-z0-9_.]+$
                         type: string
+                      trustedHops:
+                        description: >-
+                          The number of proxies in front of the fleet that append to the header, for when
+                          their addresses are not known. The client is that entry from the end. With 0, it
+                          is the last entry outside trustedProxies.
+                        format: uint8
+                        maximum: 16
+                        minimum: 0
+                        type: integer
                       trustedProxies:
                         description: >-
                           The only peers whose X-Forwarded headers are trusted (`use-forwarded-headers`,
@@ -430,6 +439,11 @@ spec:
                         maxItems: 4096
                         type: array
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        must have trustedProxies if it has trustedHops; list the load balancer, or
+                        0.0.0.0/0 and ::/0 for any peer
+                      rule: "!has(self.trustedHops) || self.trustedHops == 0 || has(self.trustedProxies) && size(self.trustedProxies) > 0"
                   globalAuth:
                     description: External authentication for every Ingress and route.
                     properties:
@@ -503,11 +517,11 @@ spec:
                       request:
                         additionalProperties:
                           maxLength: 4096
-                          pattern: ^[!-~]([ -~]*[!-~])?$
+                          pattern: ^([!-~]([ -~]*[!-~])?)?$
                           type: string
                         description: >-
-                          Headers to set on every backend request; variables are not expanded
-                          (`proxy-set-headers`).
+                          Headers to set on every backend request, with variables such as $host; $$ is a
+                          dollar sign. An empty value removes the header (`proxy-set-headers`).
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
@@ -520,9 +534,9 @@ spec:
                       response:
                         additionalProperties:
                           maxLength: 4096
-                          pattern: ^[!-~]([ -~]*[!-~])?$
+                          pattern: ^([!-~]([ -~]*[!-~])?)?$
                           type: string
-                        description: Headers to set on every response; variables are not expanded (`add-headers`).
+                        description: Headers to set on every response, with the same variables (`add-headers`).
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
@@ -537,7 +551,9 @@ spec:
                     description: Strict-Transport-Security (RFC 6797 section 6.1).
                     properties:
                       enabled:
-                        description: Add Strict-Transport-Security to HTTPS responses (`hsts`).
+                        description: >-
+                          Set Strict-Transport-Security on HTTPS responses, replacing the backend's
+                          (`hsts`).
                         type: boolean
                       includeSubdomains:
                         description: Add the includeSubDomains directive (`hsts-include-subdomains`).
@@ -986,7 +1002,7 @@ spec:
                         type: array
                       externalNames:
                         description: >-
-                          Namespaces whose Ingresses may use ExternalName Services. One can point at
+                          Namespaces whose ExternalName Services may be backends. One can point at
                           another namespace's Service and so bypass its access control.
                         items:
                           maxLength: 63
@@ -1765,6 +1781,15 @@ spec:
                         maxLength: 256
                         pattern: ^[-A-Za-z0-9_.]+$
                         type: string
+                      trustedHops:
+                        description: >-
+                          The number of proxies in front of the fleet that append to the header, for when
+                          their addresses are not known. The client is that entry from the end. With 0, it
+                          is the last entry outside trustedProxies.
+                        format: uint8
+                        maximum: 16
+                        minimum: 0
+                        type: integer
                       trustedProxies:
                         description: >-
                           The only peers whose X-Forwarded headers are trusted (`use-forwarded-headers`,
@@ -1778,6 +1803,11 @@ spec:
                         maxItems: 4096
                         type: array
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        must have trustedProxies if it has trustedHops; list the load balancer, or
+                        0.0.0.0/0 and ::/0 for any peer
+                      rule: "!has(self.trustedHops) || self.trustedHops == 0 || has(self.trustedProxies) && size(self.trustedProxies) > 0"
                   globalAuth:
                     description: External authentication for every Ingress and route.
                     properties:
@@ -1851,11 +1881,11 @@ spec:
                       request:
                         additionalProperties:
                           maxLength: 4096
-                          pattern: ^[!-~]([ -~]*[!-~])?$
+                          pattern: ^([!-~]([ -~]*[!-~])?)?$
                           type: string
                         description: >-
-                          Headers to set on every backend request; variables are not expanded
-                          (`proxy-set-headers`).
+                          Headers to set on every backend request, with variables such as $host; $$ is a
+                          dollar sign. An empty value removes the header (`proxy-set-headers`).
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
@@ -1868,9 +1898,9 @@ spec:
                       response:
                         additionalProperties:
                           maxLength: 4096
-                          pattern: ^[!-~]([ -~]*[!-~])?$
+                          pattern: ^([!-~]([ -~]*[!-~])?)?$
                           type: string
-                        description: Headers to set on every response; variables are not expanded (`add-headers`).
+                        description: Headers to set on every response, with the same variables (`add-headers`).
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
@@ -1885,7 +1915,9 @@ spec:
                     description: Strict-Transport-Security (RFC 6797 section 6.1).
                     properties:
                       enabled:
-                        description: Add Strict-Transport-Security to HTTPS responses (`hsts`).
+                        description: >-
+                          Set Strict-Transport-Security on HTTPS responses, replacing the backend's
+                          (`hsts`).
                         type: boolean
                       includeSubdomains:
                         description: Add the includeSubDomains directive (`hsts-include-subdomains`).
@@ -2334,7 +2366,7 @@ spec:
                         type: array
                       externalNames:
                         description: >-
-                          Namespaces whose Ingresses may use ExternalName Services. One can point at
+                          Namespaces whose ExternalName Services may be backends. One can point at
                           another namespace's Service and so bypass its access control.
                         items:
                           maxLength: 63
@@ -2517,8 +2549,8 @@ spec:
             type: object
           spec:
             description: >-
-              Access control, headers and fixed responses for the routes that the policy is
-              attached to.
+              Access control, headers, fixed responses and forwarding settings for the routes
+              that the policy is attached to.
             properties:
               allowSourceRanges:
                 description: The CIDRs or IP addresses of the allowed clients. All others get 403.
@@ -2559,6 +2591,16 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              backendProxyProtocol:
+                description: >-
+                  Starts each TCP connection to the backend with a PROXY protocol header of this
+                  version. HTTP requests then get a new connection each. The most specific level
+                  wins.
+                enum:
+                - None
+                - V1
+                - V2
+                type: string
               basicAuth:
                 description: Basic authentication (RFC 7617).
                 properties:
@@ -2580,6 +2622,39 @@ spec:
                     type: string
                 required:
                 - secretName
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              compression:
+                description: >-
+                  Response compression, instead of that of the fleet. The most specific level
+                  wins.
+                properties:
+                  encodings:
+                    description: The content codings, preferred first. An empty list turns compression off.
+                    items:
+                      description: A content coding.
+                      enum:
+                      - gzip
+                      - br
+                      - zstd
+                      type: string
+                    maxItems: 3
+                    type: array
+                  minBytes:
+                    description: Responses with a smaller Content-Length are not compressed. Defaults to 256.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  types:
+                    description: The media types to compress; `*` matches all. Defaults to the common text types.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 16
+                    type: array
+                required:
+                - encodings
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               cors:
@@ -2662,8 +2737,46 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               jwt:
-                description: "Validates the JSON Web Token (RFC 7519) in the header `Authorization: Bearer`."
+                description: "Validates the JSON Web Token (RFC 7519) in the header `Authorization: Bearer` or in a cookie."
                 properties:
+                  additionalIssuers:
+                    description: Further issuers whose tokens are accepted. The iss claim of a token selects one.
+                    items:
+                      description: An issuer of tokens.
+                      properties:
+                        audiences:
+                          description: The aud claim must contain one of these.
+                          items:
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                        issuer:
+                          description: The value of the iss claim.
+                          minLength: 1
+                          type: string
+                        jwks:
+                          description: The public keys, as a JSON Web Key Set (RFC 7517). Set exactly one field.
+                          properties:
+                            configMapName:
+                              description: A ConfigMap in the namespace of the policy, with the key jwks.json.
+                              type: string
+                            secretName:
+                              description: A Secret in the namespace of the policy, with the key jwks.json.
+                              type: string
+                            url:
+                              description: The URL from which each proxy fetches the keys, without variables.
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - issuer
+                      - audiences
+                      - jwks
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 7
+                    type: array
                   audiences:
                     description: The aud claim must contain one of these.
                     items:
@@ -2679,7 +2792,9 @@ spec:
                       description: A claim and the header that carries it.
                       properties:
                         claim:
-                          description: The name of a top-level claim.
+                          description: >-
+                            The name of the claim. Dots separate the names of nested objects, as in
+                            realm_access.roles.
                           type: string
                         header:
                           description: The name of the header.
@@ -2691,6 +2806,13 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     maxItems: 32
                     type: array
+                  cookieName:
+                    description: >-
+                      A cookie that may carry the token instead of the header. If a request has both,
+                      both must be valid.
+                    maxLength: 256
+                    minLength: 1
+                    type: string
                   issuer:
                     description: The required value of the iss claim.
                     minLength: 1
@@ -2709,6 +2831,32 @@ spec:
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  requiredClaims:
+                    description: A valid token gets 403 unless it has all of these claims.
+                    items:
+                      description: A claim that a token must have.
+                      properties:
+                        claim:
+                          description: >-
+                            The name of the claim. Dots separate the names of nested objects, as in
+                            realm_access.roles.
+                          type: string
+                        values:
+                          description: >-
+                            The claim must be one of these, or be a list that contains one. The claims
+                            scope and scp are split at spaces.
+                          items:
+                            type: string
+                          maxItems: 64
+                          minItems: 1
+                          type: array
+                      required:
+                      - claim
+                      - values
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 32
+                    type: array
                 required:
                 - issuer
                 - audiences
@@ -2716,10 +2864,20 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               limits:
-                description: >-
-                  Limits per client address and proxy. All routes of the policy share the
-                  counters.
+                description: Limits per client and proxy.
                 properties:
+                  byClaim:
+                    description: >-
+                      Counts by this claim of the token that jwt has validated, instead of the
+                      address.
+                    maxLength: 256
+                    minLength: 1
+                    type: string
+                  byHeader:
+                    description: Counts by this request header instead of the address. Clients choose its value.
+                    maxLength: 256
+                    minLength: 1
+                    type: string
                   concurrent:
                     description: The maximum number of requests in flight.
                     format: int32
@@ -2731,6 +2889,11 @@ spec:
                     items:
                       type: string
                     type: array
+                  perRoute:
+                    description: >-
+                      Counts separately for each Ingress or route. Otherwise all routes of the policy
+                      share the counters.
+                    type: boolean
                   rates:
                     description: Rate limits, all of which apply.
                     items:
@@ -2766,6 +2929,36 @@ spec:
                     maximum: 599
                     minimum: 400
                     type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              loadBalancing:
+                description: How the endpoint for a request is selected. The most specific level wins.
+                properties:
+                  algorithm:
+                    description: >-
+                      LeastLoaded, RoundRobin or ConsistentHash. The last hashes the header, the
+                      cookie, or else the client address.
+                    enum:
+                    - LeastLoaded
+                    - RoundRobin
+                    - ConsistentHash
+                    type: string
+                  cookie:
+                    description: >-
+                      The name of the cookie to hash. A request without it goes to the least loaded
+                      endpoint.
+                    maxLength: 256
+                    minLength: 1
+                    type: string
+                  header:
+                    description: >-
+                      The name of the header to hash. A request without it goes to the least loaded
+                      endpoint.
+                    maxLength: 256
+                    minLength: 1
+                    type: string
+                required:
+                - algorithm
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               maxBodyBytes:
@@ -2864,6 +3057,37 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              retry:
+                description: When requests are retried. The most specific level wins.
+                properties:
+                  attempts:
+                    description: The maximum number of retries. 0 turns them off.
+                    format: uint8
+                    maximum: 10
+                    minimum: 0
+                    type: integer
+                  backoffMilliseconds:
+                    description: The base interval of the exponential backoff. Defaults to 25.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  nonIdempotent:
+                    description: Also retries POST, PATCH and gRPC requests that the backend may have processed.
+                    type: boolean
+                  statusCodes:
+                    description: The response statuses that are retried.
+                    items:
+                      format: int32
+                      maximum: 599
+                      minimum: 400
+                      type: integer
+                    maxItems: 16
+                    type: array
+                required:
+                - attempts
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               rules:
                 description: >-
                   Fixed responses and redirects. The first rule that matches responds, before
@@ -2918,7 +3142,9 @@ spec:
                         The conditions, all of which must hold. A rule without conditions matches every
                         request.
                       items:
-                        description: A condition. Set exactly one of path, methods, host, header and sourceRanges.
+                        description: >-
+                          A condition. Set exactly one of path, methods, host, header, sourceRanges and
+                          scheme.
                         properties:
                           header:
                             description: Matches any value of a header. An absent header counts as empty.
@@ -3000,6 +3226,12 @@ spec:
                                 type: array
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
+                          scheme:
+                            description: Matches the scheme that the client used, which a trusted proxy may report.
+                            enum:
+                            - http
+                            - https
+                            type: string
                           sourceRanges:
                             description: Matches the clients with these CIDRs or IP addresses.
                             items:
@@ -3066,6 +3298,42 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 maxItems: 16
                 type: array
+              timeouts:
+                description: >-
+                  The timeouts for requests to the backend. For each of them, the most specific
+                  level wins.
+                properties:
+                  backendRequestSeconds:
+                    description: The timeout for each attempt. 0 is unlimited.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  connectSeconds:
+                    description: The timeout for connecting to an endpoint.
+                    format: int32
+                    maximum: 75
+                    minimum: 1
+                    type: integer
+                  idleSeconds:
+                    description: >-
+                      How long a request, response or WebSocket may carry no data. 0 is unlimited,
+                      which is also the default if this policy sets requestSeconds or
+                      backendRequestSeconds.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  requestSeconds:
+                    description: >-
+                      The timeout for the whole request and its response, including retries. 0 is
+                      unlimited.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:

@@ -8,6 +8,8 @@ pub(super) fn redact(body: &mut Body) {
         Body::Listener(listener) => {
             listener.options.request_headers = HeaderChanges::default();
             listener.options.response_headers = HeaderChanges::default();
+            listener.options.computed_request_headers.clear();
+            listener.options.computed_response_headers.clear();
         }
         Body::Host(host) => {
             if let Some(HostTls::Terminate { client_auth: Some(auth), .. }) = &mut host.tls {

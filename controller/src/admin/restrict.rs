@@ -137,6 +137,9 @@ pub(super) fn resource(loaded: &mut Loaded, own: &str) {
         State::Live(Body::Fragment(fragment)) => {
             for route in &mut fragment.actions {
                 route.policies.retain(|policy| policy.namespace == own);
+                for source in &mut route.sources {
+                    source.policy.take_if(|(namespace, _)| namespace != own);
+                }
                 if let Action::Forward(forward) = &mut route.action {
                     forward.options.error_pages.take_if(|pages| pages.pool.namespace != own);
                 }

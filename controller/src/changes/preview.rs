@@ -79,7 +79,11 @@ pub(crate) fn preview(mut cluster: ClusterState, before: &Translation, objects: 
 /// Names the settings that let more clients claim an address or skip authentication. Routes do not show either.
 fn widened(old: &ProxySettings, new: &ProxySettings) -> impl Iterator<Item = &'static str> {
     let grows = |old: &[Network], new: &[Network]| !AddressRanges::new(old).covers(&AddressRanges::new(new));
+    // 1 trusts the fewest entries, and 0 any number of them.
+    let old_hops = old.forwarded.trusted_hops;
+    let new_hops = new.forwarded.trusted_hops;
     let fields = [
+        ("forwarded.trustedHops", new_hops != old_hops && (new_hops == 0 || new_hops > old_hops.max(1))),
         ("forwarded.trustedProxies", grows(&old.forwarded.trusted_proxies, &new.forwarded.trusted_proxies)),
         ("proxyProtocolSourceRanges", grows(&old.proxy_protocol_source_ranges, &new.proxy_protocol_source_ranges)),
         ("noAuthPaths", new.no_auth_paths.iter().any(|path| !old.no_auth_paths.contains(path))),

@@ -92,6 +92,7 @@ impl Protections {
         let checks = [
             ("basic authentication", policy.basic.is_some()),
             ("JWT authentication", policy.jwt.is_some()),
+            ("required claims", policy.jwt.as_ref().is_some_and(|jwt| !jwt.required_claims.is_empty())),
             ("external authentication", policy.external.is_some()),
             ("all of several checks (satisfy: all)", has_several && policy.satisfy == Satisfy::All),
             ("a rate or connection limit", policy.limits.is_some()),

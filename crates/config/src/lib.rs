@@ -24,7 +24,7 @@ pub use body::Body;
 pub use credentials::certificate::Leaf;
 pub use validate::body::check_route;
 pub use validate::claims::{check_claims, check_match};
-pub use validate::options::read_secret_headers;
+pub use validate::options::{check_compression, read_secret_headers};
 pub use validate::rules::check_rules;
 
 pub use body::challenge::{ACME_CHALLENGE_PATH, ChallengeBody};
@@ -35,18 +35,21 @@ pub use body::forwarding::{
 };
 pub use body::host::{CertificateBody, ClientAuth, ClientVerify, HostBody, HostOptions, HostTls};
 pub use body::listener::{
-    AccessLogFormat, ClientLimits, Compression, ContentEncoding, Forwarded, ListenerBody, ListenerOptions,
-    ListenerProtocol, TlsVersions, UnknownName,
+    AccessLogFormat, COMPRESSIBLE_TYPES, ClientLimits, Compression, ContentEncoding, Forwarded, ListenerBody,
+    ListenerOptions, ListenerProtocol, TlsVersions, UnknownName,
 };
 pub use body::policy::{
-    AuthMethod, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt, Limits, PolicyBody, Rate, ResponseHeader, Satisfy,
+    AuthMethod, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody, Rate,
+    RequiredClaim, ResponseHeader, Satisfy,
 };
 pub use body::pool::{BackendTls, MemberSource, PoolBody, Restriction, SubjectAltName, UpstreamProtocol};
 pub use body::route::{
-    Action, ForwardAction, FragmentBody, Recording, Redirect, RedirectPath, RouteAction, Share, Span, Timeouts, ToHttps,
+    Action, ForwardAction, FragmentBody, ProxyProtocol, Recording, Redirect, RedirectPath, RouteAction, Share, Span,
+    Timeouts, ToHttps,
 };
 pub use body::rule::{Rule, RuleCondition, RuleTest, TextMatch};
-pub use body::template::{Piece, Template, UrlTemplate};
+pub use body::setting_source::{Level, Setting, SettingSource};
+pub use body::template::{CertificateField, Piece, Template, UrlTemplate};
 pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle};
 pub use credentials::password;
 pub use docs::{reference_markdown, schema_json};

@@ -22,10 +22,15 @@ pub fn allowed_origin(cors: &Cors, headers: &HeaderMap) -> Option<HeaderValue> {
 /// Returns whether this is a preflight that gets 204 without authentication. Its origin must be allowed, except with
 /// the Gateway API.
 pub fn is_preflight(cors: &Cors, method: &str, headers: &HeaderMap) -> bool {
-    method == "OPTIONS"
-        && headers.contains_key(ORIGIN)
-        && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
-        && (cors.gateway_api || allowed_origin(cors, headers).is_some())
+    requested_method(method, headers).is_some() && (cors.gateway_api || allowed_origin(cors, headers).is_some())
+}
+
+/// Returns the method that a preflight asks about, or `None` for any other request.
+pub(crate) fn requested_method<'h>(method: &str, headers: &'h HeaderMap) -> Option<&'h HeaderValue> {
+    if method != "OPTIONS" || !headers.contains_key(ORIGIN) {
+        return None;
+    }
+    headers.get(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
 /// Returns whether every response allows the origin `*`, so that a cache needs only one variant.

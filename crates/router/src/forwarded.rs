@@ -22,6 +22,7 @@ pub struct Hop {
 #[derive(Clone, Debug, Default)]
 pub struct TrustedProxies {
     proxies: Networks,
+    hops: usize,
     header: Option<HeaderName>,
     address_only: bool,
 }
@@ -31,6 +32,7 @@ impl TrustedProxies {
     pub fn new(forwarded: Option<&Forwarded>) -> TrustedProxies {
         forwarded.map_or_else(TrustedProxies::default, |forwarded| TrustedProxies {
             proxies: Networks::new(&forwarded.trusted),
+            hops: forwarded.hops.into(),
             header: forwarded.header.as_deref().unwrap_or("x-forwarded-for").parse().ok(),
             address_only: forwarded.address_only,
         })
@@ -85,9 +87,10 @@ impl TrustedProxies {
     fn address(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let Some(header) = self.address_header(peer) else { return peer };
         let mut client = peer;
-        for address in entries_reversed(headers, header.as_str()).map_while(read_address) {
+        for (before, address) in entries_reversed(headers, header.as_str()).map_while(read_address).enumerate() {
             client = address;
-            if !self.proxies.contains(address) {
+            let is_proxy = if self.hops == 0 { self.proxies.contains(address) } else { before + 1 < self.hops };
+            if !is_proxy {
                 break;
             }
         }
@@ -113,7 +116,13 @@ mod tests {
     use super::*;
 
     fn proxies() -> Forwarded {
-        Forwarded { trusted: vec!["10.0.0.0/8".parse().unwrap()], header: None, address_only: false, append: false }
+        Forwarded {
+            trusted: vec!["10.0.0.0/8".parse().unwrap()],
+            hops: 0,
+            header: None,
+            address_only: false,
+            append: false,
+        }
     }
 
     /// Address, https, port and authority. The names of the headers are without `x-forwarded-`.
@@ -144,6 +153,20 @@ mod tests {
         ] {
             let lines: Vec<_> = lines.iter().map(|line| ("for", *line)).collect();
             assert_eq!(resolve(&proxies(), "10.0.0.1", &lines), format!("{wanted} false 81 -"), "{lines:?}");
+        }
+    }
+
+    #[test]
+    fn with_a_number_of_hops_the_client_is_counted_from_the_end() {
+        for (peer, list, wanted) in [
+            ("10.0.0.1", "6.6.6.6, 1.1.1.1, 2.2.2.2", "1.1.1.1"),
+            ("10.0.0.1", "6.6.6.6, 10.0.0.3, 10.0.0.2", "10.0.0.3"),
+            ("10.0.0.1", "2.2.2.2", "2.2.2.2"),
+            ("10.0.0.1", "6.6.6.6, unknown, 2.2.2.2", "2.2.2.2"),
+            ("6.6.6.6", "1.1.1.1, 2.2.2.2", "6.6.6.6"),
+        ] {
+            let resolved = resolve(&Forwarded { hops: 2, ..proxies() }, peer, &[("for", list)]);
+            assert_eq!(resolved, format!("{wanted} false 81 -"), "{list}");
         }
     }
 

@@ -27,6 +27,7 @@ enum Test {
     Host(Box<[Matcher]>),
     Header(HeaderName, Box<[Matcher]>),
     Client(Networks),
+    Https,
 }
 
 #[derive(Debug)]
@@ -135,6 +136,7 @@ impl Condition {
                 let name = HeaderName::try_from(name).map_err(|_| format!("{name:?} is not a valid header name"))?;
                 Test::Header(name, matchers(values, patterns, str::to_owned)?)
             }
+            RuleTest::Https => Test::Https,
             RuleTest::Client(networks) => Test::Client(Networks::new(networks)),
         };
         Ok(Condition { test, not: *not })
@@ -148,6 +150,7 @@ impl Condition {
             Test::Path(_) => true,
             Test::Method(methods) => methods.iter().any(|method| method == info.method) != self.not,
             Test::Host(matchers) => holds(matchers, info.host.as_bytes()),
+            Test::Https => info.https != self.not,
             Test::Client(networks) => networks.contains(info.client) != self.not,
             // HTTP/2 sends the host as a pseudo-header.
             Test::Header(name, matchers) if name == HOST => holds(matchers, info.authority.as_bytes()),

@@ -7,9 +7,9 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use config::{Captures, MatchBudget, Piece, Template, UrlTemplate};
-use http::HeaderMap;
+use config::{Captures, CertificateField, MatchBudget, Piece, Template, UrlTemplate};
 use http::header::COOKIE;
+use http::{HeaderMap, HeaderValue};
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// All but the unreserved characters (RFC 3986 section 2.3).
@@ -38,6 +38,8 @@ pub struct RequestInfo<'a> {
     pub path: &'a str,
     /// The headers.
     pub headers: &'a HeaderMap,
+    /// The fields of the client certificate. Others are empty.
+    pub certificate: &'a [(CertificateField, HeaderValue)],
     /// The capture groups of the path regex.
     pub captures: Option<&'a Captures>,
     /// What the request has left for regexes and variables.
@@ -92,7 +94,9 @@ impl<'a> RequestInfo<'a> {
             let start = out.len();
             match piece {
                 Piece::Text(_) | Piece::IfQuery(_) => out.push_str(&text),
-                Piece::Header(_) | Piece::Cookie(_) => out.extend(utf8_percent_encode(&text, RESERVED)),
+                Piece::Header(_) | Piece::Cookie(_) | Piece::Certificate(_) => {
+                    out.extend(utf8_percent_encode(&text, RESERVED))
+                }
                 Piece::Parameter(_) if !in_query => out.extend(utf8_percent_encode(&text, RESERVED)),
                 Piece::Group(_) | Piece::Path | Piece::Target | Piece::Method if in_query => {
                     out.extend(utf8_percent_encode(&text, ENDS_VALUE));
@@ -135,6 +139,10 @@ impl<'a> RequestInfo<'a> {
             Piece::Query => self.query().unwrap_or(""),
             Piece::Target => self.target,
             Piece::ClientAddress => return self.client.to_string().into(),
+            Piece::Certificate(wanted) => {
+                let found = self.certificate.iter().find(|(field, _)| field == wanted);
+                return String::from_utf8_lossy(found.map_or(b"", |(_, value)| value.as_bytes()));
+            }
             Piece::Header(name) => {
                 return String::from_utf8_lossy(self.headers.get(name).map_or(b"", |v| v.as_bytes()));
             }
@@ -161,6 +169,7 @@ impl<'a> RequestInfo<'a> {
             target,
             path: target.split('?').next().unwrap_or(target),
             headers,
+            certificate: &[],
             captures: None,
             budget: Box::leak(Box::default()),
         }

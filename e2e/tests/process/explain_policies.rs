@@ -50,3 +50,43 @@ fn explain_lists_each_policy_with_its_source_and_evaluates_its_rules() -> Result
     }
     Ok(())
 }
+
+const LEVELS: &str = "
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: edge, namespace: shop}
+spec: {gatewayClassName: scalws, listeners: [{name: http, port: 80, protocol: HTTP, hostname: a.test}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: app, namespace: shop}
+spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: web, port: 80}], retry: {attempts: 1}}]}
+---
+apiVersion: scalws.io/v1alpha1
+kind: RoutePolicy
+metadata: {name: defaults, namespace: shop}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]
+  timeouts: {connectSeconds: 2, idleSeconds: 3600}
+  retry: {attempts: 3}
+---
+apiVersion: scalws.io/v1alpha1
+kind: RoutePolicy
+metadata: {name: app, namespace: shop}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: app}], timeouts: {idleSeconds: 0}}
+";
+
+#[test]
+fn explain_names_the_level_that_supplied_each_setting() -> Result<()> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    shop.write("shop/levels.yaml", LEVELS)?;
+    let line = format!("explain a.test --dir {} --echo", shop.manifests().display());
+    let text = operator.run(&line, 0, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
+    for wanted in [
+        "connect RoutePolicy/shop/defaults 2000 ms; set by a policy of the Gateway",
+        "idle RoutePolicy/shop/app off; set by a policy of the route",
+    ] {
+        ensure!(text.contains(wanted), "{wanted}: {text}");
+    }
+    operator.run(&format!("{line} -o wide"), 0, &["backoff 25 ms; set by the route's own fields"]).map(drop)
+}

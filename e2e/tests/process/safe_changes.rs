@@ -192,6 +192,8 @@ fn diff_predicts_an_edit_and_why_and_history_name_it_without_its_secrets() -> Re
     diff(&edit, "", 1, &["app-0.example.com", "instead of shop/web", "no longer protected by"])?;
     let trusting = fleet(json!({"forwarded": {"trustedProxies": ["0.0.0.0/0"]}}));
     diff(&trusting, " -o json", 1, &["protection_lost", "trustedProxies"])?;
+    let counting = fleet(json!({"forwarded": {"trustedProxies": ["10.0.0.0/8"], "trustedHops": 2}}));
+    diff(&counting, " -o json", 1, &["protection_lost", "trustedHops"])?;
     diff("kind: [", "", 4, &["new.yaml"])?;
     let moved = app(2).replace(&host(2), "new.example.com");
     let thief = app(1).replace("app-1,", "thief,").replace(&host(1), &host(4));

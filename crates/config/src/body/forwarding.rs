@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{HeaderChanges, PathRewrite, PoolName, Template};
+use crate::{Compression, HeaderChanges, PathRewrite, PoolName, Template};
 
 /// The default size limit of a request body, in bytes.
 pub const BODY_BYTES_DEFAULT: u64 = 1 << 20;
@@ -41,6 +41,9 @@ pub struct ForwardOptions {
     /// The load balancing algorithm.
     #[serde(default, skip_serializing_if = "is_default")]
     pub balancing: Balancing,
+    /// Replaces the listener's response compression.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compression: Option<Box<Compression>>,
     /// Sends some requests to a canary pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub canary: Option<Box<Canary>>,
@@ -141,6 +144,15 @@ pub struct Retry {
     /// Keeps up to this many bytes of a streamed request body, so that the request can be retried.
     #[serde(default, skip_serializing_if = "is_default")]
     pub replay_bytes: u32,
+}
+
+impl Retry {
+    /// Returns the conditions of an explicit retry setting (Gateway API, `HTTPRouteRetry`): errors, timeouts and
+    /// `on_status`, for requests with a body of up to 64 KiB. The backoff defaults to 25 ms.
+    pub fn with_backoff(on_status: Vec<u16>, backoff_ms: Option<u64>, non_idempotent: bool) -> Retry {
+        let backoff_ms = backoff_ms.unwrap_or(25);
+        Retry { on_status, non_idempotent, same_member: true, backoff_ms, replay_bytes: 64 << 10, ..Retry::default() }
+    }
 }
 
 impl Default for Retry {

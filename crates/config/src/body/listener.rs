@@ -6,7 +6,29 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{CertificateName, HeaderChanges, Network};
+use crate::{CertificateName, HeaderChanges, Network, Template};
+
+/// The media types that are compressed by default: the `gzip-types` of ingress-nginx, and HTML, which nginx always adds.
+pub const COMPRESSIBLE_TYPES: [&str; 18] = [
+    "text/html",
+    "text/css",
+    "text/javascript",
+    "text/plain",
+    "text/x-component",
+    "application/atom+xml",
+    "application/javascript",
+    "application/json",
+    "application/rss+xml",
+    "application/vnd.ms-fontobject",
+    "application/x-font-ttf",
+    "application/x-javascript",
+    "application/x-web-app-manifest+json",
+    "application/xhtml+xml",
+    "application/xml",
+    "font/opentype",
+    "image/svg+xml",
+    "image/x-icon",
+];
 
 /// The protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -93,7 +115,13 @@ pub struct ListenerOptions {
     /// Changes to the headers of every response, applied before the route's.
     #[serde(default, skip_serializing_if = "is_default")]
     pub response_headers: HeaderChanges,
-    /// The `Strict-Transport-Security` value (RFC 6797 section 6.1) for HTTPS responses that have none.
+    /// Request headers with variables, set after `requestHeaders`. An empty value removes the header.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub computed_request_headers: Vec<(String, Template)>,
+    /// Response headers with variables, set after `responseHeaders`. An empty value removes the header.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub computed_response_headers: Vec<(String, Template)>,
+    /// The `Strict-Transport-Security` value (RFC 6797 section 6.1) for HTTPS responses. It replaces the backend's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hsts: Option<String>,
     /// The access log format.
@@ -108,9 +136,9 @@ pub struct ListenerOptions {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Compression {
-    /// At least one. Of those that the client prefers equally, the first is used.
+    /// Of those that the client prefers equally, the first is used. An empty list turns compression off.
     pub encodings: Vec<ContentEncoding>,
-    /// Lowercase media types without parameters; `*` matches all.
+    /// Lowercase media types without parameters; `*` matches all. An empty list stands for the common text types.
     pub types: Vec<String>,
     /// Responses with a smaller `Content-Length` are not compressed.
     pub min_bytes: u32,
@@ -187,6 +215,10 @@ impl ClientLimits {
 pub struct Forwarded {
     /// The trusted networks. The client is the last address in the header that is outside them.
     pub trusted: Vec<Network>,
+    /// If not 0, the client is this entry of the header, counted from its end, whichever networks the later ones are
+    /// in. The peer must still be trusted.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hops: u8,
     /// The lowercase name of the address header. Defaults to `x-forwarded-for`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,

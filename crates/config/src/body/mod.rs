@@ -10,6 +10,7 @@ pub(crate) mod pool;
 mod references;
 pub(crate) mod route;
 pub(crate) mod rule;
+pub(crate) mod setting_source;
 pub(crate) mod template;
 
 use std::collections::BTreeSet;
@@ -102,7 +103,7 @@ impl Body {
             Body::Policy(PolicyBody { basic, external, jwt, request_headers, .. }) => {
                 let users = basic.iter().map(|basic| &basic.users);
                 let headers = external.iter().flat_map(|external| &external.secret_headers).chain(request_headers);
-                let keys = jwt.iter().filter_map(|jwt| match &jwt.keys {
+                let keys = jwt.iter().flat_map(|jwt| jwt.key_sets()).filter_map(|keys| match keys {
                     Jwks::File(digest) => Some(digest),
                     Jwks::Remote { .. } => None,
                 });

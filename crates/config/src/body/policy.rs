@@ -1,5 +1,7 @@
 //! Defines policies: access control, rate limits, CORS and header changes.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +30,7 @@ pub struct PolicyBody {
     /// Whether all or any of `allow`, `basic`, `jwt` and `external` must pass.
     #[serde(default, skip_serializing_if = "is_default")]
     pub satisfy: Satisfy,
-    /// Limits per client address, enforced separately by each proxy.
+    /// Limits per client, enforced separately by each proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
     /// Cross-origin requests.
@@ -147,7 +149,7 @@ pub enum AuthMethod {
     Post,
 }
 
-/// Limits for each client address.
+/// Limits for each client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Limits {
@@ -162,6 +164,22 @@ pub struct Limits {
     pub exempt: Vec<Network>,
     /// The status for a request above a limit, 400 to 599.
     pub status: u16,
+    /// What identifies a client. A request that lacks it, or has several values, is counted by its address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<LimitKey>,
+    /// Counts separately for each Ingress or route object.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub per_route: bool,
+}
+
+/// What identifies a client for limits, instead of its address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum LimitKey {
+    /// The request header with this lowercase name.
+    Header(String),
+    /// This claim of the token that the same policy has validated. The limits then apply after its access controls.
+    Claim(String),
 }
 
 /// A rate of requests.
@@ -214,6 +232,50 @@ pub struct Jwt {
     /// removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claim_headers: Vec<(String, String)>,
+    /// Further issuers. The `iss` claim of a token selects one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub additional_issuers: Vec<JwtIssuer>,
+    /// A valid token gets 403 unless it has all of these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub required_claims: Vec<RequiredClaim>,
+    /// The name of a cookie that may carry the token instead. If a request has both, both must be valid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cookie: Option<String>,
+}
+
+impl Jwt {
+    /// Returns the first issuer and the additional ones.
+    pub fn issuers(&self) -> impl Iterator<Item = JwtIssuer> {
+        let first =
+            JwtIssuer { issuer: self.issuer.clone(), audiences: self.audiences.clone(), keys: self.keys.clone() };
+        std::iter::once(first).chain(self.additional_issuers.iter().cloned())
+    }
+
+    pub(crate) fn key_sets(&self) -> impl Iterator<Item = &Jwks> {
+        std::iter::once(&self.keys).chain(self.additional_issuers.iter().map(|issuer| &issuer.keys))
+    }
+}
+
+/// An issuer of tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct JwtIssuer {
+    /// The `iss` claim.
+    pub issuer: String,
+    /// At least one. The `aud` claim must contain one of them.
+    pub audiences: Vec<String>,
+    /// The public keys.
+    pub keys: Jwks,
+}
+
+/// A claim that a token must have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RequiredClaim {
+    /// The name. Dots separate the names of nested objects.
+    pub claim: String,
+    /// The claim must be or contain one of these.
+    pub values: BTreeSet<String>,
 }
 
 /// The source of a JSON Web Key Set (RFC 7517 section 5).

@@ -32,8 +32,10 @@ impl Body {
             Body::Pool(body) => named.add(Kind::Certificate, body.tls.iter().flat_map(|tls| &tls.client_certificate)),
             Body::Policy(body) => {
                 named.add(Kind::Pool, body.external.iter().flat_map(|external| &external.pool));
-                if let Some(Jwks::Remote { pool, .. }) = body.jwt.as_ref().map(|jwt| &jwt.keys) {
-                    named.add(Kind::Pool, [pool]);
+                for keys in body.jwt.iter().flat_map(|jwt| jwt.key_sets()) {
+                    if let Jwks::Remote { pool, .. } = keys {
+                        named.add(Kind::Pool, [pool]);
+                    }
                 }
             }
             Body::Certificate(_) | Body::Challenge(_) => {}

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{ForwardOptions, HeaderChanges, PathRewrite, PolicyName, PoolName, UrlTemplate};
+use crate::{ForwardOptions, HeaderChanges, PathRewrite, PolicyName, PoolName, SettingSource, UrlTemplate};
 
 /// The actions of a fragment's routes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -35,6 +35,20 @@ pub struct RouteAction {
     /// Access log and tracing options.
     #[serde(default, skip_serializing_if = "is_default")]
     pub recording: Recording,
+    /// Starts each backend connection with a PROXY protocol header. HTTP connections are then not reused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy_protocol: Option<ProxyProtocol>,
+    /// Where the settings come from, if any RoutePolicy of the route has one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<SettingSource>,
+}
+
+/// A version of the PROXY protocol: 1 is text and 2 is binary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]
+pub enum ProxyProtocol {
+    V1,
+    V2,
 }
 
 impl RouteAction {
@@ -47,6 +61,8 @@ impl RouteAction {
             response_headers: HeaderChanges::default(),
             tls_only: false,
             recording: Recording::default(),
+            proxy_protocol: None,
+            sources: Vec::new(),
         }
     }
 }
@@ -82,8 +98,8 @@ pub enum Action {
     /// Returns this status, with its reason phrase as the body.
     Respond(u16),
     /// Forwards a TCP stream or UDP flow to one of these shares, whatever the protocol of its pool. A `status` share
-    /// refuses it, as does a list without any weight. Of the route's other fields, only the address lists of `policies`
-    /// and `recording` apply. A policy that requires credentials refuses all clients.
+    /// refuses it, as does a list without any weight. Of the route's other fields, only the address lists of
+    /// `policies`, `recording` and `proxyProtocol` apply. A policy that requires credentials refuses all clients.
     Stream(Vec<Share>),
 }
 
@@ -205,6 +221,13 @@ pub struct Timeouts {
     /// The timeout from the start of one attempt to the end of its response. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempt_ms: Option<u64>,
+}
+
+impl Timeouts {
+    /// The default of `connect_ms`.
+    pub const CONNECT_MS: u64 = 5_000;
+    /// The default of `idle_ms`.
+    pub const IDLE_MS: u64 = 60_000;
 }
 
 /// The access log and tracing options of a route.

@@ -51,6 +51,8 @@ pub enum RuleTest {
     Header(String, Vec<TextMatch>),
     /// The client address.
     Client(Vec<Network>),
+    /// The client used HTTPS, possibly to a trusted proxy.
+    Https,
 }
 
 /// How a rule compares text.

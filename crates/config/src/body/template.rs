@@ -36,6 +36,8 @@ pub enum Piece {
     Target,
     /// The address of the client.
     ClientAddress,
+    /// A field of the client's certificate.
+    Certificate(CertificateField),
     /// The first value of this header; the name is in lower case.
     Header(String),
     /// The first value of this cookie.
@@ -44,6 +46,28 @@ pub enum Piece {
     Parameter(String),
     /// These pieces, percent-encoded to be the value of a query parameter (RFC 3986 section 2.1).
     Escaped(Template),
+}
+
+/// A field of a client certificate. All but `verify` are empty unless the certificate is verified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum CertificateField {
+    /// `SUCCESS`, `NONE`, or `FAILED:` and the reason.
+    Verify,
+    /// The certificate as percent-encoded PEM.
+    Pem,
+    /// The subject DN (RFC 4514).
+    Subject,
+    /// The issuer DN.
+    Issuer,
+    /// The serial number in uppercase hexadecimal.
+    Serial,
+    /// The SHA-1 digest in lowercase hexadecimal, as in nginx.
+    Fingerprint,
+    /// The DNS names among the subject alternative names, joined with `,`.
+    DnsNames,
+    /// The URIs among them, joined with `,`.
+    Uris,
 }
 
 /// A URL template, split so that request data in the target cannot change the origin.

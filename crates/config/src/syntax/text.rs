@@ -129,3 +129,14 @@ pub fn sanitize(text: &str, chars_max: usize) -> String {
     }
     out
 }
+
+/// Checks the name of a JWT claim. Each dot may separate nested objects, and so doubles the places to look in.
+///
+/// # Errors
+/// Fails if the name is empty, or has more than 256 bytes or 8 dots.
+pub fn claim_name(name: &str) -> Result<(), String> {
+    if name.is_empty() || name.len() > 256 || name.matches('.').count() > 8 {
+        return Err(format!("{:?} is not a claim name of 1 to 256 bytes with at most 8 dots", sanitize(name, 64)));
+    }
+    Ok(())
+}

@@ -104,6 +104,7 @@ pub(crate) fn check_forwarding(options: &ForwardOptions) -> Checked {
     must(options.retry.backoff_ms <= TIMEOUT_MS_MAX, "retry.backoffMs: exceeds the maximum timeout")?;
     must(options.retry.replay_bytes <= KEPT_BODY_BYTES_MAX, "retry.replayBytes: must be at most 1 MiB")?;
     check_balancing(&options.balancing)?;
+    each("compression", options.compression.as_deref(), check_compression)?;
     each("canary", options.canary.as_deref(), check_canary)?;
     at_most("mirrors", options.mirrors.len(), MIRRORS_MAX)?;
     each("mirrors", &options.mirrors, check_mirror)?;
@@ -168,6 +169,10 @@ pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
     )?;
     each("requestHeaders", [&options.request_headers], check_headers)?;
     each("responseHeaders", [&options.response_headers], check_headers)?;
+    let computed = options.computed_request_headers.iter().chain(&options.computed_response_headers);
+    each("computed headers", computed, |(name, value)| {
+        changeable_header(name).and_then(|()| check_template_without_groups(value))
+    })?;
     let ClientLimits { keep_alive_ms, header_ms, body_ms, send_ms, head_bytes } = options.clients;
     each("clients", [keep_alive_ms, header_ms, body_ms, send_ms], |ms| {
         must((1..=ClientLimits::TIMEOUT_MS_MAX).contains(&ms), "timeouts must be from 1 ms to one day")
@@ -182,8 +187,11 @@ pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
     each("hsts", options.hsts.as_deref(), header_value)
 }
 
-fn check_compression(compression: &Compression) -> Checked {
-    must(!compression.encodings.is_empty(), "encodings: at least one is required")?;
+/// Validates compression settings.
+///
+/// # Errors
+/// The error names the field and the value.
+pub fn check_compression(compression: &Compression) -> Result<(), String> {
     at_most("types", compression.types.len(), HEADER_CHANGES_MAX)?;
     each("types", &compression.types, |name| {
         let is_type = name.split_once('/').is_some_and(|(kind, subtype)| is_token(kind) && is_token(subtype));

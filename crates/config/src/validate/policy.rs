@@ -6,14 +6,14 @@ use super::options::{
 };
 use super::rules::check_rules;
 use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, KEPT_BODY_BYTES_MAX};
-use crate::text::{changeable_header, header_name, header_value, sent_authority};
-use crate::{Cors, ExternalAuth, Jwks, Jwt, Limits, PolicyBody};
+use crate::text::{changeable_header, claim_name, header_name, header_value, is_token, sent_authority};
+use crate::{Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody};
 
 pub(super) fn check_policy(policy: &PolicyBody) -> Checked {
     each("basic", &policy.basic, |basic| header_value(&basic.realm).and(digest("users", &basic.users)))?;
     each("jwt", policy.jwt.as_deref(), check_jwt)?;
     each("external", &policy.external, check_external)?;
-    each("limits", &policy.limits, check_limits)?;
+    each("limits", &policy.limits, |limits| check_limits(limits, policy.jwt.is_some()))?;
     each("cors", &policy.cors, check_cors)?;
     check_rules(&policy.rules)?;
     policy.request_headers.iter().try_for_each(|file| digest("requestHeaders", file))?;
@@ -24,14 +24,22 @@ pub(super) fn check_policy(policy: &PolicyBody) -> Checked {
 }
 
 fn check_jwt(jwt: &Jwt) -> Checked {
-    must(!jwt.issuer.is_empty(), "issuer: must not be empty")?;
-    must(!jwt.audiences.is_empty(), "audiences: at least one is required")?;
-    must(jwt.audiences.iter().all(|audience| !audience.is_empty()), "audiences: a value is empty")?;
     at_most("claimHeaders", jwt.claim_headers.len(), HEADER_CHANGES_MAX)?;
     each("claimHeaders", &jwt.claim_headers, |(claim, header)| {
-        must(!claim.is_empty(), "a claim name is empty").and_then(|()| changeable_header(header))
+        claim_name(claim).and_then(|()| changeable_header(header))
     })?;
-    match &jwt.keys {
+    each("requiredClaims", &jwt.required_claims, |one| {
+        claim_name(&one.claim).and(must(!one.values.is_empty(), "a value is required"))
+    })?;
+    each("cookie", &jwt.cookie, |name| must(is_token(name), "not a valid token (RFC 6265 section 4.1.1)"))?;
+    jwt.issuers().try_for_each(|issuer| check_issuer(&issuer))
+}
+
+fn check_issuer(JwtIssuer { issuer, audiences, keys }: &JwtIssuer) -> Checked {
+    must(!issuer.is_empty(), "issuer: must not be empty")?;
+    must(!audiences.is_empty(), "audiences: at least one is required")?;
+    must(audiences.iter().all(|audience| !audience.is_empty()), "audiences: a value is empty")?;
+    match keys {
         Jwks::File(file) => digest("keys.file", file),
         Jwks::Remote { host, target, .. } => {
             each("keys.remote.host", [host.as_str()], sent_authority)?;
@@ -64,7 +72,11 @@ fn check_external(external: &ExternalAuth) -> Checked {
     must(ext_authz.body_bytes <= KEPT_BODY_BYTES_MAX, "extAuthz.bodyBytes: must be at most 1 MiB")
 }
 
-fn check_limits(limits: &Limits) -> Checked {
+fn check_limits(limits: &Limits, has_jwt: bool) -> Checked {
+    each("key", &limits.key, |key| match key {
+        LimitKey::Header(name) => header_name(name),
+        LimitKey::Claim(name) => claim_name(name).and(must(has_jwt, "a claim requires jwt")),
+    })?;
     at_most("rates", limits.rates.len(), 4)?;
     each("rates", &limits.rates, |rate| {
         must(rate.requests > 0 && rate.seconds > 0, "requests and seconds must be at least 1")

@@ -30,6 +30,7 @@ pub fn check_rules(rules: &[Rule]) -> Result<usize, String> {
 fn check_test(test: &RuleTest, patterns: &mut PatternCompiler) -> Checked {
     let has_values = |count: usize| must(count > 0, "at least one value is required");
     let values = match test {
+        RuleTest::Https => return Ok(()),
         RuleTest::Client(networks) => return has_values(networks.len()),
         RuleTest::Method(methods) => {
             return match methods.iter().find(|method| method.len() > METHOD_BYTES_MAX || !is_token(method)) {

@@ -172,8 +172,7 @@ fn a_full_fragment() {
         to_https: Some(ToHttps { status: 308, port: 443, trim_slash: false }),
         policies: vec![PolicyName { namespace: "demo".into(), name: "shop".into(), variant: "allow".into() }],
         response_headers: headers.clone(),
-        tls_only: false,
-        recording: Default::default(),
+        ..RouteAction::of(Action::Respond(404))
     };
     let plain = RouteAction {
         to_https: None,

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use config::{Action, PolicyName, RouteAction, ToHttps};
+use config::{Action, LimitKey, PolicyName, RouteAction, ToHttps};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 
@@ -28,6 +28,8 @@ pub enum Check {
     Rules(usize),
     /// The allow list and the authentication of a policy.
     Access(usize),
+    /// The limits of a policy if they count by a claim, which is known only after its authentication.
+    ClaimLimits(usize),
 }
 
 /// What the caller must evaluate before it runs the next check. The number is the index of the policy.
@@ -102,7 +104,7 @@ impl<P> RouteChecks<P> {
             .chain(policies.clone().map(Check::DenyList))
             .chain(policies.clone().map(Check::Limits))
             .chain([Check::Preflight])
-            .chain(policies.flat_map(|at| [Check::Rules(at), Check::Access(at)]))
+            .chain(policies.flat_map(|at| [Check::Rules(at), Check::Access(at), Check::ClaimLimits(at)]))
     }
 
     /// Runs one check from [`RouteChecks::order`], and returns what is left to the caller.
@@ -118,7 +120,11 @@ impl<P> RouteChecks<P> {
                     return Err(EarlyResponse::OnDenyList);
                 }
             }
-            Check::Limits(at) => return Ok(policies[at].has_limits().then_some(Pending::Limits(at))),
+            Check::Limits(at) | Check::ClaimLimits(at) => {
+                let Some(limits) = policies[at].limits() else { return Ok(None) };
+                let counts_by_claim = matches!(limits.key, Some(LimitKey::Claim(_)));
+                return Ok((counts_by_claim == (check == Check::ClaimLimits(at))).then_some(Pending::Limits(at)));
+            }
             Check::Preflight => self.check_preflight(request)?,
             Check::Rules(at) => self.check_rules(at, request)?,
             Check::Access(at) => return self.check_access(at, request),
@@ -229,7 +235,9 @@ impl<P> RouteChecks<P> {
             return None;
         }
         let rules = self.policies().iter().filter_map(|policy| policy.access_rules().cloned()).collect();
-        Some(Access { to_https: self.to_https.is_some(), tls_only: self.tls_only, rules })
+        let cors = self.cors_policy().and_then(|at| self.policies()[at].cors());
+        let answers_preflights = cors.is_some_and(|cors| cors.gateway_api);
+        Some(Access { to_https: self.to_https.is_some(), tls_only: self.tls_only, rules, answers_preflights })
     }
 }
 

@@ -6,7 +6,7 @@ use config::{HostBody, HostOptions, HostTls, MatchBudget};
 use http::HeaderMap;
 
 use super::EarlyResponse;
-use crate::{Access, Found, Fragment, MatchError, MatchedHost};
+use crate::{Access, Found, Fragment, MatchError, MatchedHost, cors};
 
 /// What [`find_route`] needs to know about the payload of a host.
 pub trait HostSettings {
@@ -118,7 +118,18 @@ pub fn find_route<'t, F, H: HostSettings, E: Environment<F, H>>(
         return Err(EarlyResponse::HostNotLive.into());
     }
     let access = |fragment: &Fragment<F>, claim| environment.access(fragment, claim);
-    match host.route_by_access(request.method, &path, request.headers, request.query, request.budget, access) {
+    let route = |method| host.route_by_access(method, &path, request.headers, request.query, request.budget, access);
+    let mut found = route(request.method);
+    // A preflight belongs to the route of the request that it announces, unless a route matches OPTIONS explicitly.
+    if let Some(Ok(announced)) = cors::requested_method(request.method, request.headers).map(|it| it.to_str())
+        && found.as_ref().is_ok_and(|found| !found.as_ref().is_some_and(Found::matches_on_method))
+        && let Ok(Some(other)) = route(announced)
+        && other.built
+        && access(other.fragment, other.claim).is_some_and(|access| access.answers_preflights)
+    {
+        found = Ok(Some(other));
+    }
+    match found {
         Ok(Some(found)) => Ok(MatchedRoute { host, found, path }),
         Ok(None) => Err(EarlyResponse::NoRoute.into()),
         Err(MatchError::Ambiguous) => Err(EarlyResponse::AmbiguousRoute.into()),

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use config::{Cors, PolicyBody, PolicyName, Satisfy};
+use config::{Cors, Limits, PolicyBody, PolicyName, Satisfy};
 
 use super::{EarlyResponse, RuleResponse};
 use crate::{AccessRules, MatchError, Networks, RequestInfo, Rules, paths_to_authorize};
@@ -58,8 +58,8 @@ impl<P> Policy<P> {
         self.access_rules.as_deref().map(AccessRules::body)
     }
 
-    pub(super) fn has_limits(&self) -> bool {
-        self.body().is_some_and(|body| body.limits.is_some())
+    pub(super) fn limits(&self) -> Option<&Limits> {
+        self.body()?.limits.as_ref()
     }
 
     pub(super) fn has_rules(&self) -> bool {

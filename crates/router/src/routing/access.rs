@@ -36,6 +36,8 @@ pub struct Access {
     pub tls_only: bool,
     /// The rules of the route's policies, all of which must pass.
     pub rules: Vec<Arc<AccessRules>>,
+    /// Whether the route responds to every CORS preflight itself.
+    pub answers_preflights: bool,
 }
 
 impl Access {

@@ -169,7 +169,8 @@ impl<F> Fragment<F> {
         self.extras.as_ref().map_or(&[], |extras| &extras.trusted)
     }
 
-    pub(crate) fn is_grpc(&self) -> bool {
+    /// Returns whether the fragment belongs to a GRPCRoute.
+    pub fn is_grpc(&self) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.grpc)
     }
 
@@ -282,6 +283,10 @@ impl Builder {
 }
 
 impl Rule {
+    pub(crate) fn has_method(&self) -> bool {
+        self.conditions.as_ref().is_some_and(|conditions| conditions.method.is_some())
+    }
+
     /// Evaluates the method, header and query conditions.
     pub(crate) fn matches_conditions(&self, request: &Request<'_>) -> bool {
         let Some(conditions) = &self.conditions else { return true };

@@ -76,6 +76,12 @@ pub struct Found<'t, F> {
     pub captures: Option<Captures>,
 }
 
+impl<F> Found<'_, F> {
+    pub(crate) fn matches_on_method(&self) -> bool {
+        self.fragment.rules()[self.claim].has_method()
+    }
+}
+
 impl<F> Clone for HostnameTable<F> {
     fn clone(&self) -> HostnameTable<F> {
         HostnameTable { host: self.host.clone(), index: Arc::clone(&self.index), exclusive: self.exclusive.clone() }

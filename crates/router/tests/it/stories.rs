@@ -53,7 +53,14 @@ enum Check {
 
 impl Route {
     fn access(&self) -> Option<Access> {
-        let limits = Some(config::Limits { rates: vec![], concurrent: Some(1), exempt: vec![], status: 429 });
+        let limits = Some(config::Limits {
+            rates: vec![],
+            concurrent: Some(1),
+            exempt: vec![],
+            status: 429,
+            key: None,
+            per_route: false,
+        });
         let limited = [Check::Policy(Box::new(PolicyBody { limits, ..PolicyBody::default() }))];
         let name = PolicyName { namespace: self.namespace.clone(), name: self.name.clone(), variant: String::new() };
         let mut access = Access::default();

@@ -157,4 +157,5 @@ pub enum Stage {
     Headers,
     Timeouts,
     Retries,
+    Settings,
 }

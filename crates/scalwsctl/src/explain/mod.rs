@@ -116,6 +116,7 @@ impl<'a> Explainer<'a> {
             target,
             path: &matched.path,
             headers,
+            certificate: &[],
             captures: matched.found.captures.as_ref(),
             budget,
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use config::{ExternalAuth, Jwks, Jwt, Kind, Network, ObjectRef, PolicyBody, RouteAction};
+use config::{ExternalAuth, Jwks, Jwt, JwtIssuer, Kind, LimitKey, Network, ObjectRef, PolicyBody, RouteAction};
 use router::{Check, CheckedRequest, EarlyResponse, Networks, Pending, Reason, RequestInfo, cors};
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
@@ -26,7 +26,7 @@ impl<'a> Explainer<'a> {
             let result = checks.run(check, request);
             match check {
                 Check::Route if result.is_ok() => self.list(policies),
-                Check::Route | Check::Limits(_) => {}
+                Check::Route | Check::Limits(_) | Check::ClaimLimits(_) => {}
                 Check::DenyList(at) => self.deny_list(policies[at], info.client),
                 Check::Preflight => self.cors(checks.cors_policy().map(|at| policies[at]), info),
                 Check::Rules(at) => self.rules(policies[at], result.as_ref().err()),
@@ -128,7 +128,13 @@ impl<'a> Explainer<'a> {
         let rates =
             limits.rates.iter().map(|rate| format!("{} in {} s (burst {})", rate.requests, rate.seconds, rate.burst));
         let all: Vec<_> = rates.chain(limits.concurrent.map(|limit| format!("{limit} concurrent"))).collect();
-        self.record(Stage::Policy, "limits", origin, format!("{}, per client address and proxy", all.join(", ")));
+        let key = match &limits.key {
+            None => "client address".to_owned(),
+            Some(LimitKey::Header(name)) => format!("value of header {name}"),
+            Some(LimitKey::Claim(name)) => format!("value of claim {name}"),
+        };
+        let route = if limits.per_route { ", route" } else { "" };
+        self.record(Stage::Policy, "limits", origin, format!("{}, per {key}{route} and proxy", all.join(", ")));
         let reason = if limits.rates.is_empty() { Reason::Concurrent } else { Reason::Rate };
         let otherwise = Outcome::response(reason, limits.status, "limit exceeded");
         self.conditions.push(Condition { any_of: vec![Need::WithinLimits], otherwise });
@@ -185,11 +191,21 @@ impl<'a> Explainer<'a> {
     }
 
     fn jwt(&mut self, jwt: &Jwt, origin: &[ObjectRef]) -> Condition {
-        let keys = match &jwt.keys {
-            Jwks::File(_) => "a ConfigMap or Secret",
-            Jwks::Remote { host, .. } => host.as_str(),
+        let describe = |JwtIssuer { issuer, audiences, keys }| {
+            let keys = match &keys {
+                Jwks::File(_) => "a ConfigMap or Secret",
+                Jwks::Remote { host, .. } => host.as_str(),
+            };
+            format!("issuer {issuer}, audience {}, keys from {keys}", audiences.join(" or "))
         };
-        let mut detail = format!("issuer {}, audience {}, keys from {keys}", jwt.issuer, jwt.audiences.join(" or "));
+        let mut detail = Vec::from_iter(jwt.issuers().map(describe)).join("; or ");
+        detail.extend(jwt.cookie.iter().map(|name| format!("; also from cookie {name}")));
+        let required = jwt.required_claims.iter();
+        detail.extend(
+            required.map(|one| {
+                format!("; 403 unless {} has {}", one.claim, Vec::from_iter(one.values.clone()).join(" or "))
+            }),
+        );
         detail.extend(jwt.claim_headers.iter().map(|(claim, header)| format!("; {claim} sets {header}")));
         self.record(Stage::Policy, "JWT", origin, detail);
         Condition {

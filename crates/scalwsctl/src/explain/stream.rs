@@ -43,6 +43,7 @@ impl Explainer<'_> {
             return Err(Outcome::closed("the route takes only HTTP requests"));
         };
         self.admit_stream(route)?;
+        self.settings(route);
         let weight = |(Share::Pool { weight, .. } | Share::Status { weight, .. }): &Share| f64::from(*weight);
         let total: f64 = shares.iter().map(weight).sum();
         let unusable = || Outcome::closed("the route has no usable backend");

@@ -32,7 +32,13 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
         let mut admission = Admission::new(&scalwsd::snapshot::route::of(&found).unwrap().checks, info.headers);
         let admitted = admission
             .decide(
-                &AdmissionRequest { info, origin: &origin, host: &host, rewrites_path: false },
+                &AdmissionRequest {
+                    info,
+                    origin: &origin,
+                    host: &host,
+                    fragment: found.fragment.name(),
+                    rewrites_path: false,
+                },
                 &mut UnreadBody::default(),
                 &mut Vec::new(),
             )

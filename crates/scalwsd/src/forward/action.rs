@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use config::{ForwardAction, ForwardOptions, PathRewrite, Replace, Retry, Template};
+use config::{Compression, ForwardAction, ForwardOptions, PathRewrite, Replace, Retry, Template};
 use http::header::HOST;
 use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, Request, StatusCode};
@@ -39,6 +39,7 @@ pub(super) struct Options {
     pub(super) head_bytes: Option<u32>,
     pub(super) retry: Retry,
     pub(super) balancer: Balancer,
+    compression: Option<Box<Compression>>,
     pub(super) canary: Option<Box<Canary>>,
     pub(super) mirrors: Box<[Mirror]>,
     share_changes: Box<[ShareChanges]>,
@@ -73,6 +74,11 @@ impl Forward {
     pub fn rewrites_path(&self) -> bool {
         let mut shares = self.options.iter().flat_map(|options| &options.share_changes);
         self.path.is_some() || shares.any(|changes| changes.path.is_some())
+    }
+
+    /// Returns the compression settings that replace those of the listener.
+    pub(crate) fn compression(&self) -> Option<&Compression> {
+        self.options.as_ref()?.compression.as_deref()
     }
 
     /// Returns the request headers that the route or one of its shares changes.
@@ -169,6 +175,7 @@ impl Options {
             head_bytes: options.response_head_bytes,
             retry: options.retry.clone(),
             balancer: Balancer::of_shares(&options.balancing, &action.shares),
+            compression: options.compression.clone(),
             canary: canary.transpose().map_err(|why| format!("canary: {why}"))?.map(Box::new),
             mirrors: options
                 .mirrors

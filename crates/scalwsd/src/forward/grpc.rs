@@ -14,7 +14,7 @@ pub fn is_request(head: &Parts) -> bool {
     head.version == Version::HTTP_2 && has_grpc_type(&head.headers)
 }
 
-fn has_grpc_type(headers: &HeaderMap) -> bool {
+pub(super) fn has_grpc_type(headers: &HeaderMap) -> bool {
     let suffix = headers.get(CONTENT_TYPE).and_then(|value| value.as_bytes().strip_prefix(GRPC.as_bytes()));
     matches!(suffix, Some([] | [b'+' | b';', ..]))
 }

@@ -5,6 +5,7 @@ mod affinity;
 mod destination;
 mod error_pages;
 pub mod grpc;
+pub mod grpc_web;
 mod in_flight;
 mod local_response;
 mod mirror;
@@ -16,7 +17,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::UpstreamProtocol;
+use config::{ProxyProtocol, UpstreamProtocol};
 use http::header::{CONNECTION, CONTENT_LENGTH, HOST, TRAILER};
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
@@ -30,7 +31,7 @@ use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, Unrea
 use crate::protocol::headers::{self, HeaderEdits, Origin};
 use crate::telemetry::RequestRecord;
 use crate::telemetry::route_metrics::FragmentSeries;
-use crate::upstream::{Attempts, Client, SendError, UpstreamResponse};
+use crate::upstream::{Attempts, Client, ProxyHeader, SendError, UpstreamResponse};
 pub use action::Forward;
 use action::ShareChanges;
 use destination::Destination;
@@ -44,6 +45,8 @@ use upgrade::UpgradeRequest;
 pub struct ForwardContext<'a> {
     /// The route's action.
     pub forward: &'a Forward,
+    /// The header with which backend connections start.
+    pub proxy_protocol: Option<ProxyProtocol>,
     /// The normalized path.
     pub path: &'a str,
     /// The byte length of the matched path prefix.
@@ -80,7 +83,7 @@ impl<'a> ForwardContext<'a> {
         origin: &Origin<'_>,
     ) -> Response<ResponseBody> {
         let (mut body, progress) = RequestBody::new(body, self.forward.body_bytes);
-        let of_fleet = origin.options.request_headers.names();
+        let of_fleet = origin.listener_headers().flat_map(HeaderEdits::names);
         body.strip_trailers(of_fleet.chain(self.forward.request_header_names()).chain(self.admission.reserved()));
         record.progress = progress;
         let mut plan = match self.plan(head, origin).await {
@@ -256,7 +259,12 @@ impl<'a> ForwardContext<'a> {
         let retry = &options.retry;
         let head_bytes = options.head_bytes;
         let peer = Arc::clone(&record.peer);
-        let client = Some(Client { address: origin.client, pinned: &peer.pinned });
+        // The error backend is another server, which does not expect the header.
+        let version = if plan.destination.is_fallback { None } else { self.proxy_protocol };
+        let header = version.map(|version| {
+            Box::new(ProxyHeader { version, client: origin.client_socket(), local: origin.local, port: origin.port })
+        });
+        let client = Some(Client { address: origin.client, pinned: &peer.pinned, proxy_header: header.as_deref() });
         let retries = *retries;
         let charge = self.charge;
         let attempts =

@@ -6,7 +6,7 @@ use router::{EarlyResponse, Reason, redirect};
 
 use super::routing::Routed;
 use crate::budget::Charge;
-use crate::forward::{ForwardContext, denied};
+use crate::forward::{ForwardContext, denied, grpc_web};
 use crate::policy::{Admission, Denial};
 use crate::protocol::body::{ResponseBody, UnreadBody};
 use crate::protocol::headers::Origin;
@@ -27,23 +27,30 @@ pub(super) async fn run(
     admission: &Admission<'_>,
     exchange: Exchange<'_>,
 ) -> Response<ResponseBody> {
-    let Exchange { record, head, body, charge } = exchange;
+    let Exchange { record, head, mut body, charge } = exchange;
     admission.redact(&mut head.headers);
     let Routed { route, found, path, budget, .. } = routed;
     let captures = found.captures.as_ref();
-    let info = origin.request_info(head, path, captures, budget);
     let own = match &route.action {
         Action::Forward(forward) => {
             let series = &found.fragment.payload().series;
             let covered = found.covered;
-            let context = ForwardContext { forward, path, covered, captures, budget, admission, series, charge };
-            return context.run(record, head, body, origin).await;
+            let proxy_protocol = route.proxy_protocol;
+            let context =
+                ForwardContext { forward, proxy_protocol, path, covered, captures, budget, admission, series, charge };
+            let call = if found.fragment.is_grpc() { grpc_web::convert_request(head, &mut body) } else { None };
+            let response = context.run(record, head, body, origin).await;
+            return match call {
+                Some(convert_response) => convert_response(response),
+                None => response,
+            };
         }
         Action::Redirect { redirect: change, status } => {
+            let info = origin.request_info(head, path, captures, budget);
             Denial::redirect(*status, &redirect::location(change, &info, found.covered, origin.port))
         }
         Action::RedirectTo(status, url) => {
-            let location = info.url(url);
+            let location = origin.request_info(head, path, captures, budget).url(url);
             match budget.check() {
                 Ok(()) => Denial::redirect(*status, &location),
                 Err(error) => error.into(),

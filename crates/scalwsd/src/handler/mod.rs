@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use config::HostOptions;
 use http::request::Parts;
 use http::{Response, StatusCode};
-use router::{Hop, MatchBudget, Reason};
+use router::{Hop, MatchBudget, Reason, RequestInfo};
 use tokio::sync::watch;
 
 use self::action::Exchange;
@@ -19,11 +19,11 @@ use self::routing::{Routed, Target};
 use crate::budget::{Budget, Charge, EVICTED};
 use crate::forward::{denied, grpc};
 use crate::peer::{OpenConnections, Peer};
-use crate::policy::{Admission, AdmissionRequest, Denial};
+use crate::policy::{Admission, AdmissionRequest, Denial, expand_headers};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::compression;
 use crate::protocol::headers::subrequest::Subrequest;
-use crate::protocol::headers::{Origin, request_memory};
+use crate::protocol::headers::{HeaderEdits, Origin, request_memory};
 use crate::protocol::validate::{self, Rejection};
 use crate::snapshot::route::Action;
 use crate::snapshot::{Listener, ListenerOptions, MatchedHost, Snapshot};
@@ -110,10 +110,15 @@ impl Handler {
             record.set_host(host.name());
         }
         let target = Target { name: &authority.host, host: host.as_ref(), sni_host: sni_host.as_ref() };
-        let decoration = Decoration::new(options, target.options(), client, head);
+        let mut decoration = Decoration::new(options, target.options(), client, head);
         let routed = match routing::route(&snapshot, listener, peer, target, head, &budget, &mut record) {
             Ok(routed) => routed,
-            Err(unrouted) => return decoration.apply(unrouted.respond(record, head.version, self.is_draining())),
+            Err(unrouted) => {
+                let origin = peer.origin(client, &authority, &options.forwarding, head.version, None);
+                let path = router::normalize(head.uri.path()).unwrap_or_default();
+                decoration.expand(&origin.request_info(head, &path, None, &budget));
+                return decoration.apply(unrouted.respond(record, head.version, self.is_draining()));
+            }
         };
         if let Some(recording) = &routed.route.recording {
             record.configure(recording, routed.found.fragment.name(), &mut head.headers);
@@ -123,7 +128,12 @@ impl Handler {
         let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
         let mut origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
         origin.subrequests = &subrequests;
-        let encoding = options.compression.as_ref().and_then(|settings| compression::negotiate(settings, head));
+        let info = origin.request_info(head, &routed.path, None, &budget);
+        let computed_headers = expand_headers(&options.computed_request_headers, &info);
+        decoration.expand(&info);
+        origin.computed_headers = Some(&computed_headers);
+        let compression = routed.route.compression().or(options.compression.as_ref());
+        let encoding = compression.and_then(|settings| compression::negotiate(settings, head));
         let mut admission = Admission::new(&routed.route.checks, &head.headers);
         let response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record, charge).await {
             Ok(()) => action::run(&routed, &origin, &admission, Exchange { record, head, body, charge }).await,
@@ -134,7 +144,7 @@ impl Handler {
         let mut response = decoration.apply(response);
         routed.route.response_headers.apply_exact(response.headers_mut());
         admission.decorate(&mut response);
-        match &options.compression {
+        match compression {
             Some(settings) => compression::apply(settings, encoding, charge, response),
             None => response,
         }
@@ -164,17 +174,26 @@ struct Decoration<'a> {
     options: &'a ListenerOptions,
     with_hsts: bool,
     grpc_errors: bool,
+    computed_headers: HeaderEdits,
 }
 
 impl<'a> Decoration<'a> {
     fn new(options: &'a ListenerOptions, host: HostOptions, client: Hop, head: &Parts) -> Decoration<'a> {
         let with_hsts = client.https && !host.omit_hsts;
-        Decoration { options, with_hsts, grpc_errors: host.grpc_errors && grpc::is_request(head) }
+        let grpc_errors = host.grpc_errors && grpc::is_request(head);
+        Decoration { options, with_hsts, grpc_errors, computed_headers: HeaderEdits::default() }
+    }
+
+    /// Expands the variables of the response headers, before the request's headers are changed.
+    fn expand(&mut self, info: &RequestInfo<'_>) {
+        self.computed_headers = expand_headers(&self.options.computed_response_headers, info);
     }
 
     fn apply(&self, response: Response<ResponseBody>) -> Response<ResponseBody> {
         let response = if self.grpc_errors { grpc::convert_errors(response) } else { response };
-        self.options.decorate(response, self.with_hsts)
+        let mut response = self.options.decorate(response, self.with_hsts);
+        self.computed_headers.apply_exact(response.headers_mut());
+        response
     }
 }
 
@@ -192,7 +211,7 @@ async fn admit(
     let info = origin.request_info(head, path, found.captures.as_ref(), routed.budget);
     admission.expand_response_headers(&info);
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
-    let request = AdmissionRequest { info, origin, host: routed.host, rewrites_path };
+    let request = AdmissionRequest { info, origin, host: routed.host, fragment: found.fragment.name(), rewrites_path };
     let decided = if route.checks.policies().is_empty() {
         // Nothing waits, so the request needs no further accounting.
         Some(admission.decide(&request, body, &mut record.slots).await)
@@ -201,7 +220,7 @@ async fn admit(
         if let Some(pool) = route.pools().next() {
             charge.set_backend(pool.id);
         }
-        let _headers = charge.reserve_head(admission.memory());
+        let _headers = charge.reserve_head(admission.memory() + routed.budget.used() as u64);
         charge.unless_evicted(pin!(admission.decide(&request, body, &mut record.slots))).await
     };
     record.id = admission.request_id();

@@ -16,7 +16,7 @@ use crate::protocol::pipe::pipe;
 use crate::snapshot::Snapshot;
 use crate::snapshot::stream::{Backend, Refusal, StreamRoute};
 use crate::telemetry::{StreamProtocol, StreamRecord};
-use crate::upstream::{STREAM_KEEPALIVE, SendError};
+use crate::upstream::{ProxyHeader, STREAM_KEEPALIVE, SendError};
 
 const CONNECT_MS: u64 = 5_000;
 /// Longer than database connection pools keep a connection by default.
@@ -106,8 +106,17 @@ impl Stream {
         let _member_socket = proxy.budget.pin(Cost::DESCRIPTOR);
         proxy.budget.pace().await;
         let is_own = |address| proxy.snapshot.load().is_own_listener(Transport::Tcp, address);
+        let public_port = accepted.proxy_protocol_port.or(accepted.accepted_by.options.forwarding.public_port);
+        let header = self.backend.proxy_protocol.map(|version| ProxyHeader {
+            version,
+            client: accepted.client,
+            local: accepted.local,
+            port: public_port.unwrap_or(accepted.listener.port),
+        });
+        let pool = &self.backend.pool;
         // Boxed, so that the memory is freed after the handshake.
-        let connecting = Box::pin(self.backend.pool.stream(CONNECT_MS, is_plaintext, charge, is_own, &mut self.record));
+        let connecting =
+            Box::pin(pool.stream(CONNECT_MS, is_plaintext, header.as_ref(), charge, is_own, &mut self.record));
         let connected = charge.unless_evicted(connecting).await;
         let (member, _load) = match connected {
             Some(Ok(connected)) => connected,

@@ -7,6 +7,8 @@ use router::{CheckedRequest, Pending, RequestInfo};
 use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
 use super::header_changes::{HeaderChanges, expand_headers, header_value};
+use super::jwt::{Claims, bearer_token};
+use super::limits::Counted;
 use super::{AdmissionRequest, Denial, PolicyState, RouteChecks, Slot};
 use crate::clock;
 use crate::protocol::body::UnreadBody;
@@ -89,16 +91,21 @@ impl<'a> Admission<'a> {
             subrequests: incoming.origin.subrequests,
             body_length: body.length(),
         };
+        // The claims of the last valid token, with the index of its policy.
+        let mut claims = None;
         for check in checks.order() {
             match checks.run(check, &request)? {
                 None => {}
                 Some(Pending::Limits(at)) => {
+                    let RequestInfo { client: address, headers, .. } = incoming.info;
+                    let claims = claims.as_ref().filter(|(policy, _)| *policy == at).map(|(_, claims)| claims);
+                    let request = Counted { address, headers, claims, fragment: incoming.fragment };
                     if let Some(limits) = &checks.policies()[at].payload.limits {
-                        slots.extend(limits.take(incoming.info.client, clock::now_ns())?);
+                        slots.extend(limits.take(request, clock::now_ns())?);
                     }
                 }
                 // Boxed to keep the future small for requests that need no credentials.
-                Some(Pending::Credentials(at)) => Box::pin(self.authenticate(at, incoming, body)).await?,
+                Some(Pending::Credentials(at)) => Box::pin(self.authenticate(at, incoming, body, &mut claims)).await?,
             }
         }
         Ok(())
@@ -110,11 +117,12 @@ impl<'a> Admission<'a> {
         at: usize,
         incoming: &AdmissionRequest<'_>,
         body: &mut UnreadBody,
+        claims: &mut Option<(usize, Claims)>,
     ) -> Result<(), Denial> {
         let one_suffices = self.checks.policies()[at].has_alternatives();
         let mut denied = None;
         for method in [Method::Basic, Method::Jwt, Method::External] {
-            match self.verify(at, method, incoming, body).await {
+            match self.verify(at, method, incoming, body, claims).await {
                 Some(Ok(())) if one_suffices => return Ok(()),
                 Some(Err(denial)) if one_suffices => denied = Some(denial.after(denied)),
                 Some(Err(denial)) => return Err(denial),
@@ -131,6 +139,7 @@ impl<'a> Admission<'a> {
         method: Method,
         incoming: &AdmissionRequest<'_>,
         body: &mut UnreadBody,
+        claims: &mut Option<(usize, Claims)>,
     ) -> Option<Result<(), Denial>> {
         let checks = self.checks;
         let policy = &checks.policies()[at].payload;
@@ -138,9 +147,12 @@ impl<'a> Admission<'a> {
         match method {
             Method::Basic => Some(policy.basic.as_ref()?.check(headers, client).await),
             Method::Jwt => {
-                let claims = Box::pin(policy.jwt.as_ref()?.check(headers)).await;
-                self.has_valid_token |= claims.is_ok();
-                Some(claims.map(|claims| self.auth_output.add_claims(claims)))
+                let jwt = policy.jwt.as_ref()?;
+                Some(Box::pin(jwt.check(headers)).await.map(|valid| {
+                    self.has_valid_token |= bearer_token(headers).is_some();
+                    self.auth_output.add_claims(jwt.headers(&valid));
+                    *claims = Some((at, valid));
+                }))
             }
             Method::External => {
                 let external = policy.external.as_ref()?;

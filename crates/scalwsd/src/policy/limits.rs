@@ -7,21 +7,33 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use config::PolicyName;
-use http::StatusCode;
+use config::{FragmentName, LimitKey, Name, PolicyName};
+use http::{HeaderMap, StatusCode};
 use parking_lot::{Mutex, MutexGuard};
 use router::{Networks, Reason};
 
 use super::Denial;
+use super::jwt::Claims;
 use crate::budget::client_key;
+use crate::protocol::headers::only_value;
 use crate::resource::Fault;
 
 const SHARDS: usize = 64;
-/// The maximum rate counters per shard: the capacity of a 4,096-slot table. All shards use 11 MB when full.
+/// The maximum rate counters per shard: the capacity of a 4,096-slot table. All shards use 7 MB when full.
 const SHARD_MAX: usize = 3_584;
 
-/// A keyed hash that identifies the limit, and the [`client_key`]. It is stable across policy rebuilds.
-type Key = (u64, IpAddr);
+/// Keyed hashes that identify the limit and the client. They are stable across policy rebuilds.
+type Key = (u64, u64);
+
+/// The parts of a request by which limits can count.
+#[derive(Clone, Copy)]
+pub(super) struct Counted<'a> {
+    pub(super) address: IpAddr,
+    pub(super) headers: &'a HeaderMap,
+    /// The claims of the token that the policy has validated.
+    pub(super) claims: Option<&'a Claims>,
+    pub(super) fragment: &'a Name,
+}
 
 /// One table for all policies, so that the memory bound does not depend on their number.
 #[derive(Debug)]
@@ -46,6 +58,8 @@ pub(super) struct Limits {
     concurrent: Option<u32>,
     exempt: Networks,
     status: StatusCode,
+    key: Option<LimitKey>,
+    per_route: bool,
     counters: Arc<Counters>,
 }
 
@@ -109,16 +123,35 @@ impl Limits {
             exempt: Networks::new(&limits.exempt),
             status: StatusCode::from_u16(limits.status)
                 .map_err(|_| Fault::invalid("limits.status: invalid status code"))?,
+            key: limits.key.clone(),
+            per_route: limits.per_route,
             counters: Arc::clone(counters),
         })
     }
 
+    /// Returns the hash that identifies the client of a request.
+    fn client(&self, request: Counted<'_>) -> u64 {
+        let route = self.per_route.then(|| FragmentName::from_name(request.fragment).ok().map(|name| name.source));
+        let hasher = &self.counters.hasher;
+        let keyed = match &self.key {
+            None => None,
+            Some(LimitKey::Header(name)) => {
+                only_value(request.headers, name).map(|value| hasher.hash_one((&route, "header", value)))
+            }
+            // Two issuers may have a subject of the same name.
+            Some(LimitKey::Claim(name)) => request
+                .claims
+                .and_then(|claims| Some(hasher.hash_one((&route, "claim", claims.text("iss"), claims.text(name)?)))),
+        };
+        keyed.unwrap_or_else(|| hasher.hash_one((&route, "address", client_key(request.address))))
+    }
+
     /// Counts a request against all limits, or against none if it exceeds one.
-    pub(super) fn take(&self, client: IpAddr, now_ns: u64) -> Result<Option<Slot>, Denial> {
-        if self.exempt.contains(client) {
+    pub(super) fn take(&self, request: Counted<'_>, now_ns: u64) -> Result<Option<Slot>, Denial> {
+        if self.exempt.contains(request.address) {
             return Ok(None);
         }
-        let client = client_key(client);
+        let client = self.client(request);
         let key = (self.id, client);
         let mut shard = self.counters.shard(key);
         if self.concurrent.is_some_and(|most| shard.in_flight.get(&key).copied().unwrap_or(0) >= most) {
@@ -157,18 +190,26 @@ impl Drop for Slot {
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
+    use std::sync::LazyLock;
 
     use super::*;
 
     fn limits(rates: &[(u32, u32, u32)]) -> Limits {
         let name = PolicyName { namespace: "t".into(), name: "p".into(), variant: String::new() };
         let rates = rates.iter().map(|&(requests, seconds, burst)| config::Rate { requests, seconds, burst }).collect();
-        let limits = config::Limits { rates, concurrent: None, exempt: Vec::new(), status: 503 };
+        let limits =
+            config::Limits { rates, concurrent: None, exempt: Vec::new(), status: 503, key: None, per_route: false };
         Limits::build(&name, &limits, &Arc::default()).unwrap()
     }
 
-    fn address(number: usize) -> IpAddr {
-        Ipv4Addr::from_bits(number as u32).into()
+    fn from(address: IpAddr) -> Counted<'static> {
+        static PARTS: LazyLock<(HeaderMap, Name)> =
+            LazyLock::new(|| (HeaderMap::new(), config::ListenerName::tcp(80).to_name()));
+        Counted { address, headers: &PARTS.0, claims: None, fragment: &PARTS.1 }
+    }
+
+    fn address(number: usize) -> Counted<'static> {
+        from(Ipv4Addr::from_bits(number as u32).into())
     }
 
     /// Returns how many of 100 simultaneous requests are allowed.
@@ -185,7 +226,7 @@ mod tests {
     #[test]
     fn the_addresses_of_an_ipv6_prefix_share_a_limit() {
         let limits = limits(&[(1, 60, 0)]);
-        let passes = |address: &str| limits.take(address.parse().unwrap(), 0).is_ok();
+        let passes = |address: &str| limits.take(from(address.parse().unwrap()), 0).is_ok();
         assert_eq!(["2001:db8::1", "2001:db8::1:2", "2001:db8:0:1::1"].map(passes), [true, false, true]);
     }
 
@@ -199,12 +240,12 @@ mod tests {
     fn a_flood_of_addresses_is_bounded_and_frees_neither_a_heavy_client_nor_one_of_another_policy() {
         let limits = limits(&[(1, 60, 3)]);
         assert_eq!(passing(&limits, 0), 4);
-        let (flooded, light) = (limits.rates[0].id, (!limits.rates[0].id, address(0)));
+        let (flooded, light) = (limits.rates[0].id, (!limits.rates[0].id, 0));
         for shard in &limits.counters.shards {
             shard.lock().due.insert(light, 1);
         }
-        let shard = || limits.counters.shard((limits.id, address(0)));
-        shard().due.extend((3..=SHARD_MAX).map(|n| ((flooded, address(n)), 60_000_000_000)));
+        let shard = || limits.counters.shard((limits.id, limits.client(address(0))));
+        shard().due.extend((3..=SHARD_MAX).map(|n| ((flooded, limits.client(address(n))), 60_000_000_000)));
         for number in 10_000..15_000 {
             assert!(limits.take(address(number), 0).is_ok(), "a full table bars a new client");
             assert!(shard().due.len() <= SHARD_MAX, "the table outgrows its bound");

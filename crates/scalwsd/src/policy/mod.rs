@@ -105,6 +105,8 @@ pub struct AdmissionRequest<'a> {
     pub origin: &'a Origin<'a>,
     /// The host's routes, used when the authentication service is on the same host.
     pub host: &'a dyn SubrequestRouter,
+    /// The name of the route's fragment.
+    pub fragment: &'a Name,
     /// Whether the route rewrites the path.
     pub rewrites_path: bool,
 }

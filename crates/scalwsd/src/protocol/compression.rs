@@ -1,6 +1,6 @@
 //! Decides whether a response is compressed and with which content coding (RFC 9110 sections 8.4 and 12.5.3).
 
-use config::{Compression, ContentEncoding};
+use config::{COMPRESSIBLE_TYPES, Compression, ContentEncoding};
 use http::header::{
     ACCEPT_ENCODING, ACCEPT_RANGES, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG, HeaderName,
     HeaderValue, VARY,
@@ -77,10 +77,16 @@ fn is_eligible(settings: &Compression, response: &Response<ResponseBody>) -> boo
     let Some(media_type) = text(CONTENT_TYPE).and_then(|value| value.split(';').next()) else { return false };
     let media_type = media_type.trim().to_ascii_lowercase();
     let length = text(CONTENT_LENGTH).and_then(|length| length.parse().ok()).or(response.body().size_hint().exact());
-    !matches!(response.status().as_u16(), 100..=199 | 204..=206 | 304)
+    let is_wanted = |wanted: &str| wanted == "*" || wanted == media_type;
+    let has_wanted_type = match &settings.types[..] {
+        [] => COMPRESSIBLE_TYPES.into_iter().any(is_wanted),
+        types => types.iter().any(|wanted| is_wanted(wanted)),
+    };
+    !settings.encodings.is_empty()
+        && !matches!(response.status().as_u16(), 100..=199 | 204..=206 | 304)
         && media_type != "text/event-stream"
         && !media_type.starts_with("application/grpc")
-        && settings.types.iter().any(|wanted| wanted == "*" || *wanted == media_type)
+        && has_wanted_type
         && length.is_none_or(|length| length >= u64::from(settings.min_bytes))
         && !FIXES_THE_BODY.iter().any(|name| headers.contains_key(*name))
         && !elements(headers, CACHE_CONTROL).any(|directive| directive.eq_ignore_ascii_case("no-transform"))

@@ -1,8 +1,8 @@
 //! Builds a listener's options for trusted proxies, headers and telemetry.
 
-use config::{AccessLogFormat, ClientLimits, Compression};
+use config::{AccessLogFormat, ClientLimits, Compression, Template};
 use http::Response;
-use http::header::{HeaderValue, STRICT_TRANSPORT_SECURITY};
+use http::header::{HeaderName, HeaderValue, SERVER, STRICT_TRANSPORT_SECURITY};
 use router::{Networks, TrustedProxies};
 
 use crate::protocol::headers::{ForwardingOptions, HeaderEdits};
@@ -19,6 +19,10 @@ pub struct ListenerOptions {
     /// The idle timeout of streams and UDP flows, unless it is the default.
     pub stream_idle_ms: Option<u64>,
     response_headers: HeaderEdits,
+    /// The request headers that have variables.
+    pub computed_request_headers: Vec<(HeaderName, Template)>,
+    /// The response headers that have variables.
+    pub computed_response_headers: Vec<(HeaderName, Template)>,
     hsts: Option<HeaderValue>,
     /// Response compression, if it is on.
     pub compression: Option<Compression>,
@@ -33,7 +37,13 @@ impl ListenerOptions {
     /// Fails if a header name or value is invalid.
     pub fn build(options: &config::ListenerOptions) -> Result<ListenerOptions, String> {
         let hsts = options.hsts.as_deref().map(HeaderValue::from_str).transpose();
+        let computed = |headers: &[(String, Template)]| -> Result<Vec<_>, String> {
+            let parse = |name: &str| name.parse().map_err(|_| format!("{name:?} is not a valid header name"));
+            headers.iter().map(|(name, value)| Ok((parse(name)?, value.clone()))).collect()
+        };
         Ok(ListenerOptions {
+            computed_request_headers: computed(&options.computed_request_headers)?,
+            computed_response_headers: computed(&options.computed_response_headers)?,
             proxy_protocol: Networks::new(&options.proxy_protocol),
             forwarding: ForwardingOptions {
                 trust: TrustedProxies::new(options.forwarded.as_ref()),
@@ -54,8 +64,14 @@ impl ListenerOptions {
     /// Applies the response header changes. `with_hsts` must be `false` without HTTPS (RFC 6797 section 7.2).
     pub fn decorate<B>(&self, mut response: Response<B>, with_hsts: bool) -> Response<B> {
         let headers = response.headers_mut();
+        // As in ingress-nginx, a backend can neither reveal its software nor weaken the fleet's HSTS.
+        headers.insert(SERVER, HeaderValue::from_static("scalws"));
+        let hsts = if with_hsts { self.hsts.as_ref() } else { None };
+        if hsts.is_some() {
+            headers.remove(STRICT_TRANSPORT_SECURITY);
+        }
         self.response_headers.apply_exact(headers);
-        if with_hsts && let Some(hsts) = self.hsts.as_ref() {
+        if let Some(hsts) = hsts {
             headers.entry(STRICT_TRANSPORT_SECURITY).or_insert_with(|| hsts.clone());
         }
         response

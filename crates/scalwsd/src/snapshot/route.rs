@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{FragmentBody, PoolName, Redirect, RouteAction, UrlTemplate};
+use config::{Compression, FragmentBody, PoolName, ProxyProtocol, Redirect, RouteAction, UrlTemplate};
 use http::{HeaderMap, Request, StatusCode};
 use router::{Access, Fragment, RequestInfo};
 
@@ -35,9 +35,16 @@ pub struct Route {
     pub response_headers: HeaderEdits,
     /// Non-default access log and tracing settings.
     pub recording: Option<Box<config::Recording>>,
+    /// The header with which backend connections start.
+    pub proxy_protocol: Option<ProxyProtocol>,
 }
 
 impl Route {
+    /// Returns the compression settings that replace those of the listener.
+    pub(crate) fn compression(&self) -> Option<&Compression> {
+        if let Action::Forward(forward) = &self.action { forward.compression() } else { None }
+    }
+
     /// Returns the Services that the route can forward HTTP requests to.
     pub(crate) fn services(&self) -> impl Iterator<Item = &Arc<str>> {
         let stream = if let Action::Stream(stream) = &self.action { Some(stream) } else { None };
@@ -144,7 +151,7 @@ pub fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Res
     let response_headers =
         HeaderEdits::compile(&route.response_headers).map_err(|why| format!("responseHeaders: {why}"))?;
     let recording = (route.recording != config::Recording::default()).then(|| Box::new(route.recording.clone()));
-    Ok(Route { checks, action, response_headers, recording })
+    Ok(Route { checks, action, response_headers, recording, proxy_protocol: route.proxy_protocol })
 }
 
 impl SubrequestRouter for MatchedHost<'_> {
@@ -166,6 +173,9 @@ impl SubrequestRouter for MatchedHost<'_> {
                 "the route to the service requires credentials, denies the client address or has a rule that matches"
                     .into(),
             );
+        }
+        if route.proxy_protocol.is_some() {
+            return Err("the route to the service uses the PROXY protocol, which subrequests do not send".into());
         }
         let Action::Forward(forward) = &route.action else {
             return Err("the route to the service does not forward".into());

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
-use config::{ListenerName, PoolName, Transport};
+use config::{ListenerName, PoolName, ProxyProtocol, Transport};
 use http::StatusCode;
 use router::{Fragment, Reason};
 
@@ -57,6 +57,7 @@ pub(crate) struct StreamRoute<'a> {
 pub(crate) struct Backend {
     pub(crate) name: PoolName,
     pub(crate) pool: Arc<Pool>,
+    pub(crate) proxy_protocol: Option<ProxyProtocol>,
 }
 
 impl Snapshot {
@@ -126,7 +127,7 @@ impl<'a> StreamRoute<'a> {
         let invalid = |status| Refusal::new(Reason::NoBackend, status, "the backend is invalid or not live");
         let pool = self.action.shares.shared_pool(share).map_err(invalid)?;
         let name = share.and_then(|share| self.action.pools.get(share)?.clone()).ok_or(Refusal::NOT_LIVE)?;
-        Ok(Backend { name, pool: Arc::clone(pool) })
+        Ok(Backend { name, pool: Arc::clone(pool), proxy_protocol: self.route.proxy_protocol })
     }
 
     /// Returns the current pool for the Service port of `name`, whatever its weight and its settings.

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use config::{ClientVerify, MatchBudget, Pattern};
+use config::{CertificateField, ClientVerify, MatchBudget, Pattern};
 use http::{HeaderValue, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, SignatureScheme};
@@ -158,7 +159,7 @@ fn reason(error: &webpki::Error) -> &'static str {
 fn headers(leaf: Option<&CertificateDer<'_>>, checked: Option<Result<(), &str>>) -> CertificateHeaders {
     let value = |text: String| HeaderValue::try_from(text).ok();
     let parsed = leaf.and_then(|leaf| parse_x509_certificate(leaf).ok()).map(|(_, parsed)| parsed);
-    CertificateHeaders {
+    let mut headers = CertificateHeaders {
         verify: match checked {
             None => HeaderValue::from_static("NONE"),
             Some(Ok(())) => HeaderValue::from_static("SUCCESS"),
@@ -167,16 +168,45 @@ fn headers(leaf: Option<&CertificateDer<'_>>, checked: Option<Result<(), &str>>)
         subject: parsed.as_ref().and_then(|parsed| value(rfc4514(parsed.subject()))),
         issuer: parsed.as_ref().and_then(|parsed| value(rfc4514(parsed.issuer()))),
         pem: leaf.and_then(|leaf| value(escaped_pem(leaf))),
-        principal: if checked == Some(Ok(())) { parsed.as_ref().map(principal) } else { None },
-    }
+        principal: None,
+        variables: Vec::new(),
+    };
+    headers.variables.push((CertificateField::Verify, headers.verify.clone()));
+    let (Some(Ok(())), Some(leaf), Some(parsed)) = (checked, leaf, parsed) else { return headers };
+    let (uris, dns_names) = alternative_names(&parsed);
+    let first_name = uris.first().or(dns_names.first());
+    headers.principal = Some(first_name.map_or_else(|| rfc4514(parsed.subject()), |name| (*name).to_owned()));
+    // A backend would take a name with a comma for two names.
+    let list = |names: Vec<&str>| value(Vec::from_iter(names.into_iter().filter(|it| !it.contains(','))).join(","));
+    let hex = |bytes: &[u8]| bytes.iter().fold(String::new(), |text, byte| format!("{text}{byte:02x}"));
+    // The serial number has at most 20 bytes (RFC 5280 section 4.1.2.2).
+    let serial = Some(parsed.serial.to_bytes_be()).filter(|bytes| bytes.len() <= 20);
+    let fields = [
+        (CertificateField::Pem, headers.pem.clone()),
+        (CertificateField::Subject, headers.subject.clone()),
+        (CertificateField::Issuer, headers.issuer.clone()),
+        (CertificateField::Serial, serial.and_then(|bytes| value(hex(&bytes).to_ascii_uppercase()))),
+        (CertificateField::Fingerprint, value(hex(digest(&SHA1_FOR_LEGACY_USE_ONLY, leaf).as_ref()))),
+        (CertificateField::DnsNames, list(dns_names)),
+        (CertificateField::Uris, list(uris)),
+    ];
+    headers.variables.extend(fields.into_iter().filter_map(|(field, value)| Some((field, value?))));
+    headers
 }
 
-fn principal(certificate: &X509Certificate<'_>) -> String {
+/// Returns the URIs and the DNS names among the subject alternative names.
+fn alternative_names<'c>(certificate: &'c X509Certificate<'_>) -> (Vec<&'c str>, Vec<&'c str>) {
+    let mut uris = Vec::new();
+    let mut dns_names = Vec::new();
     let extension = certificate.subject_alternative_name().ok().flatten();
-    let names = || extension.iter().flat_map(|extension| &extension.value.general_names);
-    let uri = names().find_map(|name| if let GeneralName::URI(uri) = name { Some(*uri) } else { None });
-    let dns = names().find_map(|name| if let GeneralName::DNSName(dns) = name { Some(*dns) } else { None });
-    uri.or(dns).map_or_else(|| rfc4514(certificate.subject()), str::to_owned)
+    for name in extension.iter().flat_map(|extension| &extension.value.general_names) {
+        match name {
+            GeneralName::URI(uri) => uris.push(*uri),
+            GeneralName::DNSName(dns) => dns_names.push(*dns),
+            _ => {}
+        }
+    }
+    (uris, dns_names)
 }
 
 /// Encodes a certificate as percent-encoded PEM (RFC 7468 section 2).

@@ -8,6 +8,7 @@ use config::UpstreamProtocol;
 use super::Pool;
 use super::member::{ConnectError, Load, Member};
 use super::member_stream::MemberStream;
+use super::proxy_protocol::ProxyHeader;
 use super::sender::{ConnectionKey, Sender, handshake};
 use super::sharing::Sharing;
 use crate::budget::{Charge, Cost, MeteredStream, Part};
@@ -79,15 +80,19 @@ impl Pool {
         key: ConnectionKey,
         connect_ms: u64,
         upgrade: bool,
+        header: Option<&ProxyHeader>,
         request: &Charge,
     ) -> Result<Sender, ConnectError> {
         let budget = &self.account.buffers.budget;
         let charge = budget.pin(Cost::DESCRIPTOR);
         charge.set_namespace(self.id);
         budget.pace().await;
-        let stream = self.connect_tcp(load, connect_ms).await?;
+        let mut stream = self.connect_tcp(load, connect_ms).await?;
         charge.wake_on_eviction(&Waker::from(Arc::new(Sweeper(Arc::downgrade(load.member())))));
         let address = load.member().address;
+        if let Some(header) = header {
+            header.send(&mut stream, address).await?;
+        }
         let refused = |why: String| ConnectError::Refused { address, why };
         let stream = MeteredStream::new(stream, request);
         let tls_bytes = if self.tls.is_some() { Cost::TLS_BYTES } else { 0 };

@@ -273,9 +273,12 @@ impl Attempts<'_> {
         let upgrade = request.headers().contains_key(UPGRADE);
         let pending = PendingAttempt::begin(self.pool, load.member(), self.progress);
         let sharing = Sharing::after(request, self.client, matches!(connection, ConnectionChoice::Pinned(_)));
+        let header = self.client.and_then(|client| client.proxy_header);
         let idle = match connection {
             ConnectionChoice::Pinned(sender) => Some(*sender),
-            ConnectionChoice::IdleOrNew if !upgrade => load.member().connections().reuse(key, limits).await,
+            ConnectionChoice::IdleOrNew if !upgrade && header.is_none() => {
+                load.member().connections().reuse(key, limits).await
+            }
             ConnectionChoice::IdleOrNew | ConnectionChoice::New => None,
         };
         let (mut sender, reused) = match idle {
@@ -283,7 +286,7 @@ impl Attempts<'_> {
             None => {
                 let connect_ms = self.timeouts.connect_within(deadline);
                 // Boxed, because the handshake future is large and rarely needed.
-                match Box::pin(self.pool.connect(&mut load, key, connect_ms, upgrade, self.charge)).await {
+                match Box::pin(self.pool.connect(&mut load, key, connect_ms, upgrade, header, self.charge)).await {
                     Ok(sender) => (sender, false),
                     Err(error) => {
                         pending.connect_failed(&error);

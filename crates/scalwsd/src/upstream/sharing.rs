@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use super::Pool;
 use super::member::{Load, Member};
+use super::proxy_protocol::ProxyHeader;
 use super::sender::{ConnectionKey, Sender};
 
 /// The schemes that authenticate a connection instead of a request (RFC 4559 section 6).
@@ -47,6 +48,8 @@ pub struct Client<'a> {
     pub address: IpAddr,
     /// The state of its connection.
     pub pinned: &'a PinnedConnection,
+    /// The header with which its backend connections start.
+    pub proxy_header: Option<&'a ProxyHeader>,
 }
 
 impl Client<'_> {
@@ -82,7 +85,8 @@ impl Sharing {
         // 9.3.1). Others stop parsing after an upgrade that they decline.
         let has_unusual_body =
             matches!(*request.method(), Method::GET | Method::HEAD) && !request.body().is_end_stream();
-        if has_unusual_body || request.headers().contains_key(UPGRADE) {
+        let names_client = client.is_some_and(|client| client.proxy_header.is_some());
+        if has_unusual_body || names_client || request.headers().contains_key(UPGRADE) {
             return Sharing::Nobody;
         }
         Sharing::AnyClient

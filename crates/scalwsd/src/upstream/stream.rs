@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::member::{ConnectError, Load};
 use super::member_stream::MemberStream;
 use super::retry::DEFAULT_RETRIES;
-use super::{AttemptObserver, Pool, SendError, Strategy};
+use super::{AttemptObserver, Pool, ProxyHeader, SendError, Strategy};
 use crate::budget::{Charge, MeteredStream};
 use crate::protocol::http1::Connection;
 use crate::protocol::http2::enable_keepalive;
@@ -23,6 +23,7 @@ impl Pool {
         &self,
         connect_ms: u64,
         with_tls: bool,
+        header: Option<&ProxyHeader>,
         charge: &Charge,
         is_own_listener: impl Fn(SocketAddr) -> bool,
         observer: &mut impl AttemptObserver,
@@ -35,7 +36,7 @@ impl Pool {
             let connected = if is_own_listener(address) {
                 Err(ConnectError::Refused { address, why: "it is a listener of this proxy".to_owned() })
             } else {
-                self.connect_stream(&mut load, with_tls, connect_ms, charge).await
+                self.connect_stream(&mut load, with_tls, header, connect_ms, charge).await
             };
             match connected {
                 Ok(connection) => {
@@ -67,11 +68,15 @@ impl Pool {
         &self,
         load: &mut Load,
         with_tls: bool,
+        header: Option<&ProxyHeader>,
         connect_ms: u64,
         charge: &Charge,
     ) -> Result<Connection, ConnectError> {
-        let stream = self.connect_tcp(load, connect_ms).await?;
+        let mut stream = self.connect_tcp(load, connect_ms).await?;
         let address = load.member().address;
+        if let Some(header) = header {
+            header.send(&mut stream, address).await?;
+        }
         load.member().record_success();
         enable_keepalive(&stream, STREAM_KEEPALIVE)
             .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;

@@ -27,9 +27,9 @@ pub struct Timeouts {
 
 impl From<&config::Timeouts> for Timeouts {
     fn from(timeouts: &config::Timeouts) -> Timeouts {
-        let idle_ms = timeouts.idle_ms.unwrap_or(60_000);
+        let idle_ms = timeouts.idle_ms.unwrap_or(config::Timeouts::IDLE_MS);
         Timeouts {
-            connect_ms: timeouts.connect_ms.unwrap_or(5_000),
+            connect_ms: timeouts.connect_ms.unwrap_or(config::Timeouts::CONNECT_MS),
             idle_ms,
             send_ms: timeouts.send_ms.unwrap_or(idle_ms),
             request_ms: timeouts.request_ms.unwrap_or(0),

@@ -63,8 +63,8 @@ impl Backend {
     }
 }
 
-/// `/hang` never responds, `/gate` waits for a permit, `/stream` waits for one between two chunks, and `/trailers` adds
-/// trailers. Other paths echo the request.
+/// `/hang` never responds, `/gate` waits for a permit, `/stream` waits for one between two chunks, and `/trailers` and
+/// `/grpc` add trailers. Other paths echo the request.
 async fn response(name: &str, request: Request<Incoming>, gate: Arc<Semaphore>) -> Result<Response<Body>, Infallible> {
     let (head, body) = request.into_parts();
     let path = head.uri.path().to_owned();
@@ -105,7 +105,10 @@ async fn response(name: &str, request: Request<Incoming>, gate: Arc<Semaphore>) 
                 "trailers": trailers,
             });
             send.send(text(echo.to_string())).await.unwrap();
-            if other == "/trailers" {
+            if other == "/grpc" {
+                response_headers.insert("content-type", HeaderValue::from_static("application/grpc"));
+            }
+            if other == "/trailers" || other == "/grpc" {
                 let mut trailers = HeaderMap::new();
                 trailers.insert("grpc-status", HeaderValue::from_static("0"));
                 send.send(Frame::trailers(trailers)).await.unwrap();

@@ -440,3 +440,36 @@ async fn a_connection_that_was_not_asked_for_a_certificate_needs_a_new_handshake
         assert_eq!(get(&mut stream, "a.example", "/").await.status, 421, "{verify}");
     }
 }
+
+#[tokio::test]
+async fn variables_have_the_fields_of_a_certificate_only_if_it_is_verified() {
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    let add_names = |params: &mut CertificateParams| {
+        let uri = |text: &str| rcgen::SanType::URI(text.try_into().unwrap());
+        let dns = rcgen::SanType::DnsName("a.test".try_into().unwrap());
+        params.subject_alt_names = vec![uri("spiffe://a/b"), uri("spiffe://a/c,spiffe://a/admin"), dns];
+    };
+    let (user, untrusted) = (generate("user", Some(&root), add_names), generate("user", None, add_names));
+    let fields = ["verify", "subject", "issuer", "serial", "dnsNames", "uris", "fingerprint", "pem"];
+    let headers = fields.map(|field| format!("x-{}", field.to_lowercase()));
+    let templates = headers.iter().zip(fields).map(|(name, field)| json!([name, [{"certificate": field}]]));
+    let mut forward = forward_to("echo");
+    forward.options.computed_headers = serde_json::from_value(templates.collect()).unwrap();
+    let tls = mutual_tls(&fixture, &root.pem(), json!({"verify": "reportOnly"}), &[]);
+    fixture.echo_on_both("a.example", tls, vec![("/", act(Action::Forward(forward)))]).await;
+    let forged: String = headers.iter().flat_map(|name| [name, ": forged\r\n"]).collect();
+    let request = format!("GET / HTTP/1.1\r\nHost: a.example\r\n{forged}\r\n");
+    let seen = async |chain: &[&TestCert]| {
+        let reply = send(&mut open(&fixture, &presenting(&Tls::default(), chain)).await, &request).await;
+        headers.clone().map(|name| reply.upstream_header(&name).concat())
+    };
+
+    let [names @ .., fingerprint, pem] = seen(&[&user]).await;
+    assert_eq!(names, ["SUCCESS", "CN=user", "CN=root", "75736572", "a.test", "spiffe://a/b"]);
+    let digest = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, &user.der());
+    assert_eq!(format!("SHA1:{fingerprint}"), format!("{digest:?}"));
+    assert_eq!(percent_encoding::percent_decode_str(&pem).decode_utf8().unwrap(), user.pem());
+    for (chain, result) in [(&[][..], "NONE"), (&[&untrusted], "FAILED:certificate issuer is unknown")] {
+        assert_eq!(seen(chain).await.concat(), result);
+    }
+}

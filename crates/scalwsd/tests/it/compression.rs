@@ -138,3 +138,25 @@ async fn a_truncated_response_stays_an_error() {
         assert!(within(body.collect()).await.is_err(), "HTTP/2: {http2}");
     }
 }
+
+#[tokio::test]
+async fn the_compression_of_a_route_replaces_that_of_the_listener() {
+    let response =
+        "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: text/html\r\nContent-Length: 11\r\n\r\nhello world";
+    let backend = responding(response).await;
+    for listener in [json!(null), json!({"encodings": ["gzip"], "types": ["*"], "minBytes": 1})] {
+        let mut fixture = Fixture::new().await;
+        fixture.listen_with(json!({"compression": listener})).await;
+        for (encodings, types, expected) in [
+            (json!(["br"]), json!([]), Some("br")),
+            (json!(["br"]), json!(["text/css"]), None),
+            (json!([]), json!([]), None),
+        ] {
+            let own = serde_json::from_value(json!({"encodings": encodings, "types": types, "minBytes": 1})).unwrap();
+            fixture.serve("a.example", &[&backend], |forward| forward.options.compression = own).await;
+            let response = get(&fixture, "gzip, br", false).await;
+            let encoding = response.headers().get("content-encoding").map(|value| value.to_str().unwrap());
+            assert_eq!(encoding, expected, "{encodings} {types} on {listener}");
+        }
+    }
+}

@@ -4,7 +4,7 @@ use config::{Action, HostTls, Kind, ListenerName, ResourceId, RouteAction, ToHtt
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 
-use crate::backend::Backend;
+use crate::backend::{Backend, responding};
 use crate::client::{self, Reply, Tls, connect, send};
 use crate::fixture::{Fixture, act, forward_to, fragment, host, pool, raw, terminate};
 
@@ -192,4 +192,48 @@ async fn the_proxy_protocol_is_required_from_listed_peers_only() {
     let forged = format!("PROXY TCP4 1.1.1.1 2.2.2.2 9 81\r\n{PLAIN}");
     assert_eq!(send(&mut connect(fixture.http).await, &forged).await.status, 400);
     assert_eq!(fetch(&fixture, "/", "").await.status, 200);
+}
+
+#[tokio::test]
+async fn a_cdn_behind_the_proxy_protocol_reports_the_client_and_nobody_else_does() {
+    let forwarded = json!({"trusted": ["198.51.100.0/24"], "header": "cf-connecting-ip"});
+    let fixture = fixture(json!({"proxyProtocol": ["127.0.0.1"], "forwarded": forwarded})).await;
+    for (peer, client) in [("198.51.100.7", "1.1.1.1"), ("6.6.6.6", "6.6.6.6")] {
+        let request = format!(
+            "PROXY TCP4 {peer} 2.2.2.2 9 80\r\nGET / HTTP/1.1\r\nHost: a.example\r\nCF-Connecting-IP: 1.1.1.1\r\n\r\n"
+        );
+        assert_eq!(send(&mut connect(fixture.http).await, &request).await.upstream_header("x-real-ip"), [client]);
+    }
+}
+
+#[tokio::test]
+async fn listener_headers_have_variables_and_an_empty_value_removes_the_clients() {
+    let computed = json!([["x-where", ["host", "path"]], ["x-session", [{"cookie": "id"}]]]);
+    let fixture = fixture(json!({"computedRequestHeaders": computed, "computedResponseHeaders": computed})).await;
+    let reply = fetch(&fixture, "/a/../b", "X-Where: forged\r\nX-Session: forged\r\n").await;
+    assert_eq!(reply.upstream_header("x-where"), ["a.example/b"]);
+    assert!(!reply.body.contains("forged"), "{}", reply.body);
+    assert_eq!([reply.header("x-where"), reply.header("x-session")], [Some("a.example/b"), None]);
+    let unrouted = client::get(fixture.http, "b.example", "/c").await;
+    assert_eq!((unrouted.status, unrouted.header("x-where")), (404, Some("b.example/c")));
+}
+
+#[tokio::test]
+async fn a_backend_neither_names_its_software_nor_weakens_hsts() {
+    let head = "Server: old/1\r\nServer: old/2\r\nStrict-Transport-Security: max-age=0\r\nContent-Length: 0";
+    let backend = responding(format!("HTTP/1.1 200 OK\r\nConnection: close\r\n{head}\r\n\r\n")).await;
+    let mut fixture = Fixture::new().await;
+    fixture.serve("a.example", &[&backend], |_| {}).await;
+    for (mut options, expected) in [
+        (json!({"hsts": "max-age=9"}), "scalws|max-age=9"),
+        (json!({}), "scalws|max-age=0"),
+        (json!({"hsts": "max-age=9", "responseHeaders": {"remove": ["server"]}}), "|max-age=9"),
+    ] {
+        options["forwarded"] = json!({"trusted": ["127.0.0.1"]});
+        fixture.listen_with(options).await;
+        let reply = fetch(&fixture, "/", "X-Forwarded-Proto: https\r\n").await;
+        let values =
+            |name| reply.headers.iter().filter(|(it, _)| it == name).map(|(_, value)| &**value).collect::<String>();
+        assert_eq!(["server", "strict-transport-security"].map(values).join("|"), expected);
+    }
 }

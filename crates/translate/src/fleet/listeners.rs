@@ -1,10 +1,8 @@
 //! The listeners of a fleet are built from its settings.
 
-use std::collections::BTreeMap;
-
 use config::{
-    AccessLogFormat, Body, CertificateName, ClientLimits, Compression, Envelope, Forwarded, HeaderChanges, Kind,
-    ListenerBody, ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, UnknownName,
+    AccessLogFormat, Body, CertificateName, ClientLimits, Compression, Envelope, Forwarded, Kind, ListenerBody,
+    ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, UnknownName,
 };
 
 use crate::gateway::fleet::{FleetPorts, Port};
@@ -22,7 +20,7 @@ pub(super) fn listeners(
 ) -> Vec<Resource> {
     let tls = &rules.settings.tls;
     let clients = rules.settings.clients;
-    let options = options(&rules.settings);
+    let options = options(rules);
     let plain = ListenerBody { options: options.clone(), ..ListenerBody::of(ListenerProtocol::Http) };
     let raw = |proxy_protocol, idle_seconds: u32| {
         let access_log = options.access_log;
@@ -65,14 +63,16 @@ pub(super) fn unknown_name(settings: &ProxySettings) -> UnknownName {
 }
 
 /// Returns the options of all listeners. HSTS is among them because a trusted proxy may have terminated TLS.
-fn options(settings: &ProxySettings) -> ListenerOptions {
+fn options(Rules { settings, request_headers, response_headers, .. }: &Rules) -> ListenerOptions {
     ListenerOptions {
         proxy_protocol: settings.proxy_protocol_source_ranges.clone(),
         forwarded: forwarded(&settings.forwarded),
         clients: client_limits(settings.clients),
         underscores_in_headers: settings.headers.allow_underscores,
-        request_headers: changes(&settings.headers.request, &[]),
-        response_headers: changes(&settings.headers.response, &settings.headers.hide),
+        request_headers: request_headers.literal.clone(),
+        response_headers: response_headers.literal.clone(),
+        computed_request_headers: request_headers.computed.clone(),
+        computed_response_headers: response_headers.computed.clone(),
         hsts: hsts(settings.hsts),
         compression: compression(&settings.compression),
         access_log: match settings.access_log_format {
@@ -104,17 +104,11 @@ fn compression(CompressionSettings { encodings, types, min_bytes }: &Compression
 fn forwarded(settings: &ForwardedSettings) -> Option<Forwarded> {
     (!settings.trusted_proxies.is_empty()).then(|| Forwarded {
         trusted: settings.trusted_proxies.clone(),
+        hops: settings.trusted_hops,
         header: Some(settings.header.to_ascii_lowercase()).filter(|name| name != "x-forwarded-for"),
         address_only: settings.address_only,
         append: settings.append,
     })
-}
-
-fn changes(set: &BTreeMap<String, String>, remove: &[String]) -> HeaderChanges {
-    // Header names are case-insensitive, and a listener that sets a header twice fails to load.
-    let set: BTreeMap<_, _> = set.iter().map(|(name, value)| (name.to_ascii_lowercase(), value.clone())).collect();
-    let remove = remove.iter().map(|name| name.to_ascii_lowercase()).collect();
-    HeaderChanges { remove, set: set.into_iter().collect(), add: Vec::new() }
 }
 
 fn hsts(hsts: Hsts) -> Option<String> {

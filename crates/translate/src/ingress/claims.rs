@@ -53,7 +53,7 @@ impl Registration {
 fn auth_users(parsed: &Parsed, choices: Option<&TlsChoices>) -> Vec<(HostKey, (AuthPath, Claimant))> {
     let policies = choices.into_iter().flat_map(|choices| &choices.resolved().route_policies);
     let of_policies =
-        policies.flat_map(|policy| &policy.servers).map(|(to, target)| AuthService::new(Some(to), target));
+        policies.flat_map(|(_, policy)| &policy.servers).map(|(to, target)| AuthService::new(Some(to), target));
     let services = parsed.annotations.access.external.iter().map(External::service).chain(of_policies);
     let mut users = Vec::new();
     for AuthService { host, path } in services.flatten() {

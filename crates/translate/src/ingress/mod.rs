@@ -12,6 +12,7 @@ pub mod annotations;
 pub(crate) mod canary;
 pub(crate) mod claims;
 pub(crate) mod class;
+pub(crate) mod fleet_headers;
 pub(crate) mod hosts;
 pub(crate) mod output;
 pub(crate) mod parse;

@@ -4,7 +4,9 @@
 
 use std::sync::Arc;
 
-use config::{BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, PolicyBody, PoolName, Template};
+use config::{
+    BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, Level, PolicyBody, PoolName, Template,
+};
 
 use super::annotations::{Annotations, Basic, ClientCertificates, External, POLICY, Rejection, header_template};
 use super::parse::Parsed;
@@ -48,14 +50,14 @@ pub(crate) struct ResolvedAnnotations {
     /// The policy of routes below `noAuthPaths`.
     pub(crate) policy_without_auth: Option<Policy>,
     /// The RoutePolicies, in order.
-    pub(crate) route_policies: Vec<Arc<Compiled>>,
+    pub(crate) route_policies: Vec<(Level, Arc<Compiled>)>,
 }
 
 impl ResolvedAnnotations {
     /// Adds the policies of the Ingress to those of its fleet, for a route that may be `exempt` from authentication.
     pub(crate) fn chain<'a>(&'a self, mut chain: PolicyChain<'a>, exempt: bool) -> PolicyChain<'a> {
         chain.skips_global_auth |= exempt;
-        for policy in &self.route_policies {
+        for (_, policy) in &self.route_policies {
             chain.push_outer(policy, exempt);
         }
         chain.outer.extend(if exempt { &self.policy_without_auth } else { &self.policy });
@@ -105,8 +107,9 @@ impl<'a> Resolver<'a> {
         self.of("proxy-ssl-secret", upstream.tls.as_ref().and_then(|tls| tls.secret.as_ref()), Self::backend_tls);
         self.of("mirror-target", &upstream.mirror, |resolver, mirror| resolver.mirror(&mirror.server));
         for key in &access.policies {
+            let level = if access.policies_of_fleet.contains(key) { Level::Fleet } else { Level::Route };
             match self.route_policy(key) {
-                Ok(policy) => self.found.route_policies.push(policy),
+                Ok(policy) => self.found.route_policies.push((level, policy)),
                 Err(why) if required_policies::all(&self.settings.tenancy).any(|required| required == *key) => {
                     let why = if self.view.route_policy(key).is_none() { required_policies::missing(key) } else { why };
                     self.found.rejections.push(Rejection { annotation: String::new(), why });
@@ -196,7 +199,9 @@ impl<'a> Resolver<'a> {
                 "the authentication and rules of RoutePolicy {key} cannot be enforced on passthrough connections; \
                  remove ssl-passthrough, or use another policy"
             ));
-        } else if self.parsed.annotations.routing.passthrough && policy.has_http_settings {
+        } else if self.parsed.annotations.routing.passthrough
+            && (policy.has_http_settings || !policy.forwarding.values.is_empty())
+        {
             let message = format!("only the address lists of RoutePolicy {key} apply to passthrough connections");
             let field = format!("metadata.annotations[{POLICY}]");
             self.found.findings.push(Finding::note(reasons::PASSTHROUGH, field, message));
@@ -309,7 +314,7 @@ impl<'a> Resolver<'a> {
         let mut auth = ExternalAuth { pool, ..external.auth.clone() };
         let mut headers = self.of("auth-proxy-set-headers", &external.headers, Self::auth_headers).unwrap_or_default();
         // The first policy takes precedence, as it does for the headers of the backend request.
-        for (name, value) in self.found.route_policies.iter().rev().flat_map(|policy| &policy.auth_request_headers) {
+        for (name, value) in self.found.route_policies.iter().rev().flat_map(|(_, it)| &it.auth_request_headers) {
             headers.retain(|(other, _)| other != name);
             headers.push((name.clone(), value.clone()));
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::annotations::{self, Annotations, AuthService, External, Rejection};
+use super::fleet_headers::FleetHeaders;
 use crate::cluster::{FleetName, FleetSettings};
 use crate::objects::{BadSetting, NamespacedName, ObjectId, ProxyFleet, ProxySettings, StringMap};
 use crate::references::grant::GrantView;
@@ -28,6 +29,8 @@ pub(crate) struct Rules {
     /// The Service and port for unmatched requests and error pages.
     pub(crate) default_backend: Option<(NamespacedName, Option<u16>)>,
     pub(crate) policies: FleetPolicies,
+    pub(crate) request_headers: FleetHeaders,
+    pub(crate) response_headers: FleetHeaders,
     pub(crate) domains: Domains,
     /// The service of `globalAuth`.
     pub(crate) global_auth: Option<AuthService>,
@@ -68,6 +71,13 @@ impl Rules {
             https_port: settings.public_ports.https.unwrap_or(public.https_port),
             default_backend,
             policies: FleetPolicies::new(&origin.reference(), &settings, auth),
+            request_headers: FleetHeaders::new("request", &settings.headers.request, &[], &mut bad),
+            response_headers: FleetHeaders::new(
+                "response",
+                &settings.headers.response,
+                &settings.headers.hide,
+                &mut bad,
+            ),
             domains: Domains::new(&settings.tenancy),
             global_auth: global_auth.as_ref().and_then(External::service),
             bad,

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use config::{ContentEncoding, Network};
+use config::{COMPRESSIBLE_TYPES, ContentEncoding, Network};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::meta::NamespacedName;
-use super::settings_schema::{HEADER, LABEL, REFERENCE, header_names, header_values, media_types, networks};
+use super::settings_schema::{HEADER, LABEL, REFERENCE, header_names, header_values, hops_rule, media_types, networks};
 
 /// The external ports of the fleet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -83,7 +83,7 @@ pub enum TlsVersion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Hsts {
-    /// Add Strict-Transport-Security to HTTPS responses (`hsts`).
+    /// Set Strict-Transport-Security on HTTPS responses, replacing the backend's (`hsts`).
     pub enabled: bool,
     /// The max-age directive, in seconds (`hsts-max-age`).
     pub max_age_seconds: u32,
@@ -102,10 +102,15 @@ impl Default for Hsts {
 /// Trusted proxies in front of the fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
+#[schemars(extend("x-kubernetes-validations" = hops_rule()))]
 pub struct ForwardedSettings {
     /// The only peers whose X-Forwarded headers are trusted (`use-forwarded-headers`, `proxy-real-ip-cidr`).
     #[schemars(schema_with = "networks")]
     pub trusted_proxies: Vec<Network>,
+    /// The number of proxies in front of the fleet that append to the header, for when their addresses are not known.
+    /// The client is that entry from the end. With 0, it is the last entry outside trustedProxies.
+    #[schemars(range(max = 16))]
+    pub trusted_hops: u8,
     /// The header with the address of the client (`forwarded-for-header`).
     #[schemars(length(max = 256), regex(pattern = HEADER))]
     pub header: String,
@@ -118,7 +123,7 @@ pub struct ForwardedSettings {
 impl Default for ForwardedSettings {
     fn default() -> ForwardedSettings {
         let header = "X-Forwarded-For".to_owned();
-        ForwardedSettings { trusted_proxies: Vec::new(), header, address_only: false, append: false }
+        ForwardedSettings { trusted_proxies: Vec::new(), trusted_hops: 0, header, address_only: false, append: false }
     }
 }
 
@@ -128,10 +133,11 @@ impl Default for ForwardedSettings {
 pub struct HeaderSettings {
     /// Forward headers with underscores in their names (`enable-underscores-in-headers`).
     pub allow_underscores: bool,
-    /// Headers to set on every backend request; variables are not expanded (`proxy-set-headers`).
+    /// Headers to set on every backend request, with variables such as $host; $$ is a dollar sign. An empty value
+    /// removes the header (`proxy-set-headers`).
     #[schemars(schema_with = "header_values")]
     pub request: BTreeMap<String, String>,
-    /// Headers to set on every response; variables are not expanded (`add-headers`).
+    /// Headers to set on every response, with the same variables (`add-headers`).
     #[schemars(schema_with = "header_values")]
     pub response: BTreeMap<String, String>,
     /// Headers to remove from every response (`hide-headers`).
@@ -155,12 +161,7 @@ pub struct CompressionSettings {
 
 impl Default for CompressionSettings {
     fn default() -> CompressionSettings {
-        // The default `gzip-types` of ingress-nginx, and HTML, which nginx always adds.
-        let types = "text/html text/css text/javascript text/plain text/x-component application/atom+xml \
-                     application/javascript application/json application/rss+xml application/vnd.ms-fontobject \
-                     application/x-font-ttf application/x-javascript application/x-web-app-manifest+json \
-                     application/xhtml+xml application/xml font/opentype image/svg+xml image/x-icon";
-        let types = types.split(' ').map(str::to_owned).collect();
+        let types = COMPRESSIBLE_TYPES.map(str::to_owned).into();
         CompressionSettings { encodings: Vec::new(), types, min_bytes: 256 }
     }
 }

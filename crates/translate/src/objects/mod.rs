@@ -10,6 +10,8 @@ mod kind;
 mod label_selector;
 mod listener_settings;
 mod meta;
+mod policy_forwarding;
+mod policy_jwt;
 mod policy_targets;
 mod proxy_fleet;
 mod proxy_settings;
@@ -48,6 +50,10 @@ pub use listener_settings::{
     PublicPorts, TlsSettings, TlsVersion, TracingSettings,
 };
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
+pub use policy_forwarding::{
+    PolicyAlgorithm, PolicyCompression, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
+};
+pub use policy_jwt::{PolicyClaimHeader, PolicyJwks, PolicyJwt, PolicyJwtIssuer, PolicyRequiredClaim};
 pub use proxy_fleet::{
     ExtraPort, FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec,
     ProxyFleetStatus, StuckAgent, VERSION as FLEET_VERSION, Workload, WorkloadKind,
@@ -56,10 +62,10 @@ pub use proxy_settings::{
     BadSetting, Budget, DomainAssignment, GlobalAuth, Namespaces, ProxySettings, RequiredPolicy, Tenancy,
 };
 pub use route_policy::{
-    PolicyBasicAuth, PolicyClaimHeader, PolicyCondition, PolicyCors, PolicyExternalAuth, PolicyHeaderMatch, PolicyJwks,
-    PolicyJwt, PolicyLimits, PolicyRate, PolicyRedirect, PolicyRequestHeader, PolicyRequestHeaders, PolicyResponse,
-    PolicyResponseHeader, PolicyResponseHeaders, PolicyRule, PolicySatisfy, PolicyTarget, PolicyTextMatch,
-    PolicyUsersFormat, RoutePolicySpec,
+    PolicyBasicAuth, PolicyCondition, PolicyCors, PolicyExternalAuth, PolicyHeaderMatch, PolicyLimits, PolicyRate,
+    PolicyRedirect, PolicyRequestHeader, PolicyRequestHeaders, PolicyResponse, PolicyResponseHeader,
+    PolicyResponseHeaders, PolicyRule, PolicySatisfy, PolicyTarget, PolicyTextMatch, PolicyUsersFormat,
+    RoutePolicySpec,
 };
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub(crate) use secret::{DATA_DROPPED, SecretFile};

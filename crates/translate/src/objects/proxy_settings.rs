@@ -169,7 +169,7 @@ pub struct Tenancy {
     pub required_policies: Vec<RequiredPolicy>,
     /// Allow other namespaces to add paths to a host. The owner still controls certificates, TLS mode and regex mode.
     pub cross_namespace_paths: bool,
-    /// Namespaces whose Ingresses may use ExternalName Services. One can point at another namespace's Service and so
+    /// Namespaces whose ExternalName Services may be backends. One can point at another namespace's Service and so
     /// bypass its access control.
     #[schemars(schema_with = "namespaces")]
     pub external_names: Namespaces,

@@ -7,11 +7,16 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::policy_forwarding::{
+    PolicyCompression, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
+};
+use super::policy_jwt::PolicyJwt;
+
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Access control, headers and fixed responses for the routes that the policy is attached to.
+/// Access control, headers, fixed responses and forwarding settings for the routes that the policy is attached to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RoutePolicySpec {
@@ -38,11 +43,11 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyExternalAuth")]
     pub external_auth: Option<PolicyExternalAuth>,
-    /// Validates the JSON Web Token (RFC 7519) in the header `Authorization: Bearer`.
+    /// Validates the JSON Web Token (RFC 7519) in the header `Authorization: Bearer` or in a cookie.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyJwt")]
     pub jwt: Option<PolicyJwt>,
-    /// Limits per client address and proxy. All routes of the policy share the counters.
+    /// Limits per client and proxy.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyLimits")]
     pub limits: Option<PolicyLimits>,
@@ -54,6 +59,26 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u64")]
     pub max_body_bytes: Option<u64>,
+    /// The timeouts for requests to the backend. For each of them, the most specific level wins.
+    #[serde(skip_serializing_if = "is_default")]
+    pub timeouts: PolicyTimeouts,
+    /// When requests are retried. The most specific level wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PolicyRetry")]
+    pub retry: Option<PolicyRetry>,
+    /// How the endpoint for a request is selected. The most specific level wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PolicyLoadBalancing")]
+    pub load_balancing: Option<PolicyLoadBalancing>,
+    /// Response compression, instead of that of the fleet. The most specific level wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PolicyCompression")]
+    pub compression: Option<PolicyCompression>,
+    /// Starts each TCP connection to the backend with a PROXY protocol header of this version. HTTP requests then get a
+    /// new connection each. The most specific level wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PolicyProxyProtocol")]
+    pub backend_proxy_protocol: Option<PolicyProxyProtocol>,
     /// Changes to the headers that are sent to the backend.
     #[serde(skip_serializing_if = "is_default")]
     pub request_headers: PolicyRequestHeaders,
@@ -154,49 +179,7 @@ pub struct PolicyExternalAuth {
     pub always_set_cookie: bool,
 }
 
-/// JSON Web Token validation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct PolicyJwt {
-    /// The required value of the iss claim.
-    #[schemars(length(min = 1))]
-    pub issuer: String,
-    /// The aud claim must contain one of these.
-    #[schemars(length(min = 1, max = 16))]
-    pub audiences: Vec<String>,
-    /// The public keys, as a JSON Web Key Set (RFC 7517). Set exactly one field.
-    pub jwks: PolicyJwks,
-    /// The claims that are passed to the backend as headers. Clients cannot set these headers.
-    #[serde(default, skip_serializing_if = "is_default")]
-    #[schemars(length(max = 32))]
-    pub claims_to_headers: Vec<PolicyClaimHeader>,
-}
-
-/// The source of a JSON Web Key Set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct PolicyJwks {
-    /// The URL from which each proxy fetches the keys, without variables.
-    #[serde(skip_serializing_if = "is_default")]
-    pub url: String,
-    /// A ConfigMap in the namespace of the policy, with the key jwks.json.
-    #[serde(skip_serializing_if = "is_default")]
-    pub config_map_name: String,
-    /// A Secret in the namespace of the policy, with the key jwks.json.
-    #[serde(skip_serializing_if = "is_default")]
-    pub secret_name: String,
-}
-
-/// A claim and the header that carries it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct PolicyClaimHeader {
-    /// The name of a top-level claim.
-    pub claim: String,
-    /// The name of the header.
-    pub header: String,
-}
-
-/// Limits per client address.
+/// Limits per client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PolicyLimits {
@@ -215,6 +198,17 @@ pub struct PolicyLimits {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u16", range(min = 400, max = 599))]
     pub status_code: Option<u16>,
+    /// Counts by this request header instead of the address. Clients choose its value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(min = 1, max = 256))]
+    pub by_header: Option<String>,
+    /// Counts by this claim of the token that jwt has validated, instead of the address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(min = 1, max = 256))]
+    pub by_claim: Option<String>,
+    /// Counts separately for each Ingress or route. Otherwise all routes of the policy share the counters.
+    #[serde(skip_serializing_if = "is_default")]
+    pub per_route: bool,
 }
 
 /// A rate of requests.
@@ -338,7 +332,7 @@ pub struct PolicyRule {
     pub redirect: Option<PolicyRedirect>,
 }
 
-/// A condition. Set exactly one of path, methods, host, header and sourceRanges.
+/// A condition. Set exactly one of path, methods, host, header, sourceRanges and scheme.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PolicyCondition {
@@ -362,6 +356,10 @@ pub struct PolicyCondition {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Vec<String>", length(min = 1))]
     pub source_ranges: Option<Vec<String>>,
+    /// Matches the scheme that the client used, which a trusted proxy may report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", extend("enum" = ["http", "https"]))]
+    pub scheme: Option<String>,
     /// Inverts the condition.
     #[serde(skip_serializing_if = "is_default")]
     pub not: bool,

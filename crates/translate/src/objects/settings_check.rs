@@ -10,9 +10,9 @@ use super::crd::settings_schema;
 use super::settings_schema::RULES;
 use super::{BadSetting, FINDINGS_MAX, renamed_fields};
 
-/// Settings that fail closed, including their former names and those in ingress-nginx. Without the last four, every
+/// Settings that fail closed, including their former names and those in ingress-nginx. Without the last five, every
 /// client has the address of the load balancer, which allow lists often contain.
-const GUARDS: [&str; 20] = [
+const GUARDS: [&str; 21] = [
     "domains",
     "requireAssignment",
     "requiredPolicies",
@@ -31,6 +31,7 @@ const GUARDS: [&str; 20] = [
     "globalAuthUrl",
     "forwarded",
     "trustedProxies",
+    "trustedHops",
     "proxyProtocolSourceRanges",
     "proxyProtocol",
 ];

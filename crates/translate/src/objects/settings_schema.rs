@@ -51,9 +51,13 @@ const REQUIREMENT: Rule = Rule {
     message: "must have either domain or gateway",
     holds: |value| value["domain"].is_null() != value["gateway"].is_null(),
 };
+const HOPS: Rule = Rule {
+    message: "must have trustedProxies if it has trustedHops; list the load balancer, or 0.0.0.0/0 and ::/0 for any peer",
+    holds: |value| value["trustedHops"].as_u64().unwrap_or(0) == 0 || !value["trustedProxies"][0].is_null(),
+};
 
 /// All rules. A schema identifies a rule by its message.
-pub(super) const RULES: [Rule; 6] = [NETWORK, NAME, NAMES, ASSIGNMENT, VALUES, REQUIREMENT];
+pub(super) const RULES: [Rule; 7] = [HOPS, NETWORK, NAME, NAMES, ASSIGNMENT, VALUES, REQUIREMENT];
 
 fn is_changeable(name: &str) -> bool {
     name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
@@ -64,6 +68,12 @@ fn is_changeable(name: &str) -> bool {
 fn changeable(name: &str) -> String {
     let own = "connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings";
     format!("{name}.matches('^[-A-Za-z0-9_.]{{1,256}}$') && !{name}.matches('^(?i)({own})$')")
+}
+
+pub(super) fn hops_rule() -> Value {
+    let rule =
+        "!has(self.trustedHops) || self.trustedHops == 0 || has(self.trustedProxies) && size(self.trustedProxies) > 0";
+    json!([{ "rule": rule, "message": HOPS.message }])
 }
 
 fn list(items_max: usize, items: Value) -> Schema {
@@ -87,7 +97,7 @@ pub(super) fn header_values(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": 32,
-        "additionalProperties": { "type": "string", "maxLength": 4096, "pattern": "^[!-~]([ -~]*[!-~])?$" },
+        "additionalProperties": { "type": "string", "maxLength": 4096, "pattern": "^([!-~]([ -~]*[!-~])?)?$" },
         "x-kubernetes-validations": [{ "rule": format!("self.all(k, {})", changeable("k")), "message": NAMES.message }],
     })
 }

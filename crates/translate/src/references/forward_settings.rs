@@ -1,31 +1,138 @@
-//! Combines the settings for forwarding that a route gets from its RoutePolicies and its annotations.
+//! Combines the settings for forwarding that a route gets from its RoutePolicies, its annotations and its own fields.
 //!
 //! A field that is added here applies to Ingresses, HTTPRoutes and GRPCRoutes alike.
 
-use config::{BODY_BYTES_DEFAULT, ForwardAction};
+use config::{
+    Action, BODY_BYTES_DEFAULT, Balancing, Compression, Level, ProxyProtocol, Retry, RouteAction, Setting,
+    SettingSource, Timeouts,
+};
 
-use crate::objects::RoutePolicySpec;
-
-/// The settings of one RoutePolicy or Ingress that become part of a route's action. `None` is a field that it does not
-/// set.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ForwardSettings {
-    /// The maximum size of a request body in bytes. 0 is unlimited.
-    pub(crate) body_bytes: Option<u64>,
+/// The value of one setting. Times are in milliseconds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Value {
+    ConnectTimeout(u64),
+    /// Also the timeout for sending, unless the route has its own.
+    IdleTimeout(u64),
+    RequestTimeout(u64),
+    BackendRequestTimeout(u64),
+    /// The number of retries, and their conditions.
+    Retry(u8, Retry),
+    LoadBalancing(Balancing),
+    Compression(Compression),
+    ProxyProtocol(Option<ProxyProtocol>),
 }
 
-impl ForwardSettings {
-    pub(crate) fn of_policy(spec: &RoutePolicySpec) -> ForwardSettings {
-        ForwardSettings { body_bytes: spec.max_body_bytes }
+/// The settings of one RoutePolicy that become part of a route's action.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ForwardSettings {
+    /// The namespace and name of the policy.
+    pub(crate) policy: (String, String),
+    /// The maximum size of a request body in bytes. 0 is unlimited.
+    pub(crate) body_bytes: Option<u64>,
+    pub(crate) values: Vec<Value>,
+}
+
+/// What the annotations of an Ingress or the fields of a rule set explicitly.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct OwnSettings {
+    pub(crate) body_bytes: Option<u64>,
+    /// The settings whose values are already in the action.
+    pub(crate) settings: Vec<Setting>,
+}
+
+impl OwnSettings {
+    /// Keeps the settings that are set.
+    pub(crate) fn new(body_bytes: Option<u64>, settings: &[(Setting, bool)]) -> OwnSettings {
+        let settings = settings.iter().filter(|(_, is_set)| *is_set).map(|(setting, _)| *setting).collect();
+        OwnSettings { body_bytes, settings }
     }
 
-    /// Applies all `levels` of a route, outermost first. A field that no level sets keeps the default of the route's
-    /// API.
-    pub(crate) fn apply(levels: &[&ForwardSettings], forward: &mut ForwardAction) {
-        // The smallest limit wins.
-        let limits = levels.iter().filter_map(|level| level.body_bytes);
-        if let Some(bytes) = limits.min_by_key(|bytes| (*bytes == 0, *bytes)) {
+    /// Applies the policies of a route to its action, which has the route's own values and the defaults of its API.
+    ///
+    /// For each setting the most specific level wins, and within a level the first policy. The body size is a limit, so
+    /// the smallest wins.
+    pub(crate) fn apply<'a>(
+        &self,
+        policies: impl Iterator<Item = (Level, &'a ForwardSettings)> + Clone,
+        route: &mut RouteAction,
+    ) {
+        let limits = policies.clone().filter_map(|(_, policy)| policy.body_bytes).chain(self.body_bytes);
+        if let Action::Forward(forward) = &mut route.action
+            && let Some(bytes) = limits.min_by_key(|bytes| (*bytes == 0, *bytes))
+        {
             forward.options.body_bytes = (bytes != BODY_BYTES_DEFAULT).then_some(bytes);
+        }
+        let mut policies: Vec<_> = policies.filter(|(_, policy)| !policy.values.is_empty()).collect();
+        if policies.is_empty() || !matches!(route.action, Action::Forward(_) | Action::Stream(_)) {
+            return;
+        }
+        policies.sort_by_key(|(level, _)| std::cmp::Reverse(*level));
+        route.sources.push(SettingSource { level: Level::Own, policy: None, settings: self.settings.clone() });
+        for (level, policy) in policies {
+            let mut settings = Vec::new();
+            for value in &policy.values {
+                let setting = value.setting();
+                if !route.sources.iter().any(|source| source.settings.contains(&setting)) && self.set(value, route) {
+                    settings.push(setting);
+                }
+            }
+            route.sources.push(SettingSource { level, policy: Some(policy.policy.clone()), settings });
+        }
+        route.sources.retain(|source| !source.settings.is_empty());
+    }
+
+    /// Returns whether the value applies to this kind of route.
+    fn set(&self, value: &Value, route: &mut RouteAction) -> bool {
+        let forward = match (value, &mut route.action) {
+            (Value::ProxyProtocol(version), _) => {
+                route.proxy_protocol = *version;
+                return true;
+            }
+            (_, Action::Forward(forward)) => forward,
+            _ => return false,
+        };
+        let Timeouts { connect_ms, idle_ms, send_ms, request_ms, attempt_ms } = &mut forward.timeouts;
+        match value.clone() {
+            Value::ConnectTimeout(ms) => *connect_ms = Some(ms),
+            Value::IdleTimeout(ms) => {
+                // An unset timeout for sending follows the idle timeout.
+                let own_send_ms = send_ms.or(*idle_ms).unwrap_or(Timeouts::IDLE_MS);
+                *send_ms = self.settings.contains(&Setting::SendTimeout).then_some(own_send_ms);
+                *idle_ms = Some(ms);
+            }
+            Value::RequestTimeout(ms) => *request_ms = Some(ms),
+            Value::BackendRequestTimeout(ms) => *attempt_ms = Some(ms),
+            Value::Retry(retries, retry) => {
+                forward.retries = retries;
+                forward.options.retry = retry;
+            }
+            Value::LoadBalancing(balancing) => {
+                // A canary has the policies of its main Ingress.
+                if let Some(canary) = &mut forward.options.canary
+                    && canary.balancing == forward.options.balancing
+                {
+                    canary.balancing = balancing.clone();
+                }
+                forward.options.balancing = balancing;
+            }
+            Value::Compression(compression) => forward.options.compression = Some(Box::new(compression)),
+            Value::ProxyProtocol(_) => {}
+        }
+        true
+    }
+}
+
+impl Value {
+    pub(crate) fn setting(&self) -> Setting {
+        match self {
+            Value::ConnectTimeout(_) => Setting::ConnectTimeout,
+            Value::IdleTimeout(_) => Setting::IdleTimeout,
+            Value::RequestTimeout(_) => Setting::RequestTimeout,
+            Value::BackendRequestTimeout(_) => Setting::BackendRequestTimeout,
+            Value::Retry(..) => Setting::Retry,
+            Value::LoadBalancing(_) => Setting::LoadBalancing,
+            Value::Compression(_) => Setting::Compression,
+            Value::ProxyProtocol(_) => Setting::ProxyProtocol,
         }
     }
 }

@@ -1,12 +1,12 @@
 //! The spec of a RoutePolicy is validated and becomes the body of a policy resource.
 
 use config::{
-    AuthMethod, BasicAuth, Cors, ExternalAuth, Jwks, Jwt, Limits, PolicyBody, Rate, ResponseHeader, Satisfy, Template,
-    text,
+    AuthMethod, BasicAuth, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody, Rate, RequiredClaim,
+    ResponseHeader, Satisfy, Template, text,
 };
 
-use super::fields::{Parsed, each, field, header_name, invalid, networks};
-use super::rules;
+use super::fields::{Parsed, claim_name, cookie_name, each, field, header_name, invalid, networks, read_header_name};
+use super::{forwarding, rules};
 use crate::ingress::annotations::policy_values as values;
 use crate::ingress::resolve::reachable;
 use crate::model::{SecretFile, SharedResources};
@@ -14,7 +14,7 @@ use crate::objects::{
     ObjectId, PolicyCors, PolicyExternalAuth, PolicyJwks, PolicyJwt, PolicyLimits, PolicyRequestHeaders,
     PolicyResponseHeaders, PolicySatisfy, PolicyTarget, RoutePolicySpec,
 };
-use crate::references::forward_settings::ForwardSettings;
+use crate::references::forward_settings::{ForwardSettings, Value};
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
 use crate::references::route_policy::{Compiled, VARIANTS};
@@ -24,12 +24,15 @@ const HEADERS_MAX: usize = 64;
 const TARGETS_MAX: usize = 16;
 const AUDIENCES_MAX: usize = 16;
 const CLAIMS_MAX: usize = 32;
+const CLAIM_VALUES_MAX: usize = 64;
+pub(super) const ISSUERS_MAX: usize = 8;
 
 /// The contents of the Secrets and ConfigMaps that a policy refers to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ReferencedFiles {
     pub(super) users: Option<SecretFile>,
-    pub(super) keys: Option<SecretFile>,
+    /// One entry for each issuer.
+    pub(super) keys: Vec<Option<SecretFile>>,
 }
 
 struct Compiler<'a> {
@@ -57,23 +60,31 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         auth_request_headers,
         response_headers: response_headers_spec,
         rules: rule_specs,
-        // Read by `ForwardSettings::of_policy`.
-        max_body_bytes: _,
+        max_body_bytes,
+        // Read by `forwarding::values`.
+        timeouts: _,
+        retry: _,
+        load_balancing: _,
+        compression: _,
+        backend_proxy_protocol: _,
     } = spec;
     each("spec.targetRefs", target_refs, TARGETS_MAX, target)?;
     if allow_source_ranges.as_ref().is_some_and(Vec::is_empty) {
         return invalid("spec.allowSourceRanges", "the list is empty; add a range, or remove it to allow all clients");
     }
-    if basic_auth.is_some() && jwt.is_some() && *satisfy == PolicySatisfy::All {
+    if basic_auth.is_some()
+        && jwt.as_ref().is_some_and(|jwt| jwt.cookie_name.is_none())
+        && *satisfy == PolicySatisfy::All
+    {
         return invalid("spec.satisfy", "basicAuth and jwt both read Authorization; set satisfy to Any, or remove one");
     }
     let (rules, regex_bytes) = rules::compile(rule_specs)?;
     let allow = allow_source_ranges.as_deref();
     // What also applies below `noAuthPaths`: everything except authentication.
-    let common = PolicyBody {
+    let mut common = PolicyBody {
         deny: networks("spec.denySourceRanges", deny_source_ranges)?,
         allow: allow.map(|ranges| networks("spec.allowSourceRanges", ranges)).transpose()?,
-        limits: limits_spec.as_ref().map(limits).transpose()?,
+        limits: limits_spec.as_ref().map(|spec| limits(spec, jwt.is_some())).transpose()?,
         cors: cors_spec.as_ref().map(cors).transpose()?,
         rules,
         response_headers: response_headers(response_headers_spec)?,
@@ -81,10 +92,13 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     };
     let mut headers = request_headers("spec.requestHeaders", request_headers_spec, false)?;
     let auth_request_headers = request_headers("spec.authRequestHeaders", auth_request_headers, true)?;
-    let forwarding = ForwardSettings::of_policy(spec);
+    let policy = (id.key().namespace.to_string(), id.key().name.to_string());
+    let forwarding = ForwardSettings { policy, body_bytes: *max_body_bytes, values: forwarding::values(spec)? };
     let without_lists = PolicyBody { deny: Vec::new(), allow: None, rules: Vec::new(), ..common.clone() };
-    let has_http_settings =
-        without_lists != PolicyBody::default() || !headers.is_empty() || forwarding != ForwardSettings::default();
+    let has_http_settings = without_lists != PolicyBody::default()
+        || !headers.is_empty()
+        || max_body_bytes.is_some()
+        || forwarding.values.iter().any(|value| !matches!(value, Value::ProxyProtocol(_)));
 
     let namespace = &*id.key().namespace;
     let mut compiler = Compiler { namespace, files, shared: SharedResources::default(), servers: Vec::new() };
@@ -106,6 +120,10 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         if headers.iter().all(|(other, _)| *other != name) {
             headers.push((name, Template::default()));
         }
+    }
+    // Without a token, clients are counted by their address.
+    if let Some(limits) = &mut common.limits {
+        limits.key.take_if(|key| matches!(key, LimitKey::Claim(_)));
     }
     let without_auth =
         if has_auth { resource(id, VARIANTS[1], common, &headers, SharedResources::default())? } else { whole.clone() };
@@ -212,36 +230,65 @@ impl Compiler<'_> {
     fn jwt(&mut self, spec: &PolicyJwt) -> Parsed<Jwt> {
         let required =
             |at: &str, text: &String| if text.is_empty() { invalid(at, "must not be empty") } else { Ok(text.clone()) };
-        if spec.audiences.is_empty() {
-            return invalid("spec.jwt.audiences", "at least one is required, or tokens for other services would pass");
+        each("spec.jwt.additionalIssuers", &spec.additional_issuers, ISSUERS_MAX - 1, |_, _| Ok(()))?;
+        let mut issuers: Vec<JwtIssuer> = Vec::new();
+        for (at, one) in spec.issuers() {
+            if one.audiences.is_empty() {
+                let why = "at least one is required, or tokens for other services would pass";
+                return invalid(&format!("{at}.audiences"), why);
+            } else if issuers.iter().any(|earlier| earlier.issuer == one.issuer) {
+                return invalid(&format!("{at}.issuer"), "the issuer is listed twice; merge the audiences");
+            }
+            let file = self.files.keys.get(issuers.len()).and_then(Option::as_ref);
+            issuers.push(JwtIssuer {
+                issuer: required(&format!("{at}.issuer"), &one.issuer)?,
+                audiences: each(&format!("{at}.audiences"), &one.audiences, AUDIENCES_MAX, required)?,
+                keys: self.keys(&format!("{at}.jwks"), &one.jwks, file)?,
+            });
         }
+        let JwtIssuer { issuer, audiences, keys } = issuers.remove(0);
         Ok(Jwt {
-            issuer: required("spec.jwt.issuer", &spec.issuer)?,
-            audiences: each("spec.jwt.audiences", &spec.audiences, AUDIENCES_MAX, required)?,
-            keys: self.keys(&spec.jwks)?,
+            issuer,
+            audiences,
+            keys,
+            additional_issuers: issuers,
             claim_headers: each("spec.jwt.claimsToHeaders", &spec.claims_to_headers, CLAIMS_MAX, |at, one| {
-                Ok((required(&format!("{at}.claim"), &one.claim)?, header_name(&format!("{at}.header"), &one.header)?))
+                Ok((
+                    claim_name(&format!("{at}.claim"), &one.claim)?,
+                    header_name(&format!("{at}.header"), &one.header)?,
+                ))
             })?,
+            required_claims: each("spec.jwt.requiredClaims", &spec.required_claims, CLAIMS_MAX, |at, one| {
+                let values = each(&format!("{at}.values"), &one.values, CLAIM_VALUES_MAX, required)?;
+                if values.is_empty() {
+                    return invalid(&format!("{at}.values"), "at least one is required");
+                }
+                Ok(RequiredClaim {
+                    claim: claim_name(&format!("{at}.claim"), &one.claim)?,
+                    values: values.into_iter().collect(),
+                })
+            })?,
+            cookie: spec.cookie_name.as_ref().map(|name| cookie_name("spec.jwt.cookieName", name)).transpose()?,
         })
     }
 
-    fn keys(&mut self, PolicyJwks { url, config_map_name, secret_name }: &PolicyJwks) -> Parsed<Jwks> {
+    fn keys(&mut self, at: &str, spec: &PolicyJwks, file: Option<&SecretFile>) -> Parsed<Jwks> {
+        let PolicyJwks { url, config_map_name, secret_name } = spec;
         if [url, config_map_name, secret_name].iter().filter(|text| !text.is_empty()).count() != 1 {
-            return invalid("spec.jwt.jwks", "set exactly one of url, configMapName and secretName");
+            return invalid(at, "set exactly one of url, configMapName and secretName");
         } else if url.is_empty() {
-            let files = self.files;
-            return Ok(Jwks::File(self.file(files.keys.as_ref())));
+            return Ok(Jwks::File(self.file(file)));
         } else if url.contains('$') {
-            return invalid("spec.jwt.jwks.url", "variables are not allowed; write %24 for a dollar sign");
+            return invalid(&format!("{at}.url"), "variables are not allowed; write %24 for a dollar sign");
         }
-        let (pool, server, target) = self.server("spec.jwt.jwks.url", url)?;
+        let (pool, server, target) = self.server(&format!("{at}.url"), url)?;
         let target = target.literal().unwrap_or_default();
         let target = if target.starts_with('/') { target.to_owned() } else { format!("/{target}") };
         Ok(Jwks::Remote { pool, host: server.authority(), target })
     }
 }
 
-fn limits(spec: &PolicyLimits) -> Parsed<Limits> {
+fn limits(spec: &PolicyLimits, has_jwt: bool) -> Parsed<Limits> {
     let rates = each("spec.limits.rates", &spec.rates, 4, |at, rate| {
         match (rate.requests, rate.period_seconds.unwrap_or(1)) {
             (0, _) | (_, 0) => invalid(at, "requests and periodSeconds must be at least 1"),
@@ -255,7 +302,14 @@ fn limits(spec: &PolicyLimits) -> Parsed<Limits> {
         return invalid("spec.limits.statusCode", format!("{status} is not a status from 400 to 599"));
     }
     let exempt = networks("spec.limits.exemptSourceRanges", &spec.exempt_source_ranges)?;
-    Ok(Limits { rates, concurrent: spec.concurrent, exempt, status })
+    let key = match (&spec.by_header, &spec.by_claim) {
+        (None, None) => None,
+        (Some(name), None) => Some(LimitKey::Header(read_header_name("spec.limits.byHeader", name)?)),
+        (None, Some(name)) if has_jwt => Some(LimitKey::Claim(claim_name("spec.limits.byClaim", name)?)),
+        (None, Some(_)) => return invalid("spec.limits.byClaim", "set jwt in the same policy"),
+        (Some(_), Some(_)) => return invalid("spec.limits", "set at most one of byHeader and byClaim"),
+    };
+    Ok(Limits { rates, concurrent: spec.concurrent, exempt, status, key, per_route: spec.per_route })
 }
 
 fn cors(spec: &PolicyCors) -> Parsed<Cors> {

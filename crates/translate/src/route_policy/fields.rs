@@ -43,3 +43,24 @@ pub(super) fn header_name(at: &str, name: &str) -> Parsed<String> {
     let name = name.to_ascii_lowercase();
     field(at, text::changeable_header(&name)).map(|()| name)
 }
+
+/// Returns the lowercase name of a header that a policy only reads.
+pub(super) fn read_header_name(at: &str, name: &str) -> Parsed<String> {
+    let name = name.to_ascii_lowercase();
+    // HTTP/2 sends it as a pseudo-header.
+    if name == "host" {
+        return invalid(at, "Host is not available here; use another header");
+    }
+    field(at, text::header_name(&name)).map(|()| name)
+}
+
+pub(super) fn cookie_name(at: &str, name: &str) -> Parsed<String> {
+    if !text::is_token(name) || name.len() > 256 {
+        return invalid(at, format!("{:?} is not a cookie name (RFC 6265 section 4.1.1)", text::sanitize(name, 64)));
+    }
+    Ok(name.to_owned())
+}
+
+pub(super) fn claim_name(at: &str, name: &str) -> Parsed<String> {
+    field(at, text::claim_name(name)).map(|()| name.to_owned())
+}

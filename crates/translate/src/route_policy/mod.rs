@@ -5,6 +5,7 @@
 
 mod compile;
 mod fields;
+mod forwarding;
 pub(crate) mod references;
 mod rules;
 
@@ -130,11 +131,11 @@ pub(crate) fn build(
             let compiled = result?;
             check_regexes(regex_bytes).map(|()| compiled)
         });
-        let is_plain_text = |url: &str| url.trim_start().starts_with("http://");
-        if spec.jwt.as_ref().is_some_and(|jwt| is_plain_text(&jwt.jwks.url)) {
+        let mut issuers = spec.jwt.iter().flat_map(|jwt| jwt.issuers());
+        if let Some((at, _)) = issuers.find(|(_, it)| it.jwks.url.trim_start().starts_with("http://")) {
             let message = "the keys are fetched without TLS, so whoever can intercept that request can forge tokens; \
                            use https://, a ConfigMap or a Secret";
-            findings.push(Finding::warning(reasons::UNENCRYPTED, "spec.jwt.jwks.url", message));
+            findings.push(Finding::warning(reasons::UNENCRYPTED, format!("{at}.jwks.url"), message));
         }
         let problem = own.as_ref().err().or(bad_reference.as_ref());
         let compiled = match (&own, problem) {

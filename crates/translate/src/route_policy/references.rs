@@ -2,32 +2,37 @@
 
 use std::collections::BTreeMap;
 
-use super::compile::ReferencedFiles;
+use super::compile::{ISSUERS_MAX, ReferencedFiles};
 use crate::gateway::problem::Problem;
 use crate::ingress::annotations::policy_values;
 use crate::ingress::resolve::MISSING;
 use crate::model::{Finding, SecretFile, reasons};
-use crate::objects::{NamespacedName, PolicyUsersFormat, RoutePolicySpec};
+use crate::objects::{NamespacedName, PolicyJwks, PolicyUsersFormat, RoutePolicySpec};
 use crate::references::pool::Server;
 use crate::references::{ReferenceView, files};
 
+/// Returns the key sets of a policy, each with the path of its issuer.
+fn key_sets(spec: &RoutePolicySpec) -> impl Iterator<Item = (String, PolicyJwks)> {
+    spec.jwt.iter().flat_map(|jwt| jwt.issuers()).take(ISSUERS_MAX).map(|(at, issuer)| (at, issuer.jwks))
+}
+
 /// Returns the Secrets that a policy in `namespace` refers to.
 pub(crate) fn secrets(namespace: &str, spec: &RoutePolicySpec) -> impl Iterator<Item = NamespacedName> {
-    let keys = spec.jwt.iter().map(|jwt| &jwt.jwks.secret_name).filter(|name| !name.is_empty());
-    let names = spec.basic_auth.iter().map(|basic| &basic.secret_name).chain(keys);
+    let keys = key_sets(spec).map(|(_, jwks)| jwks.secret_name).filter(|name| !name.is_empty());
+    let names = spec.basic_auth.iter().map(|basic| basic.secret_name.clone()).chain(keys);
     names.map(move |name| NamespacedName::new(namespace, name))
 }
 
-/// Returns the ConfigMap that a policy in `namespace` refers to.
-pub(crate) fn config_map(namespace: &str, spec: &RoutePolicySpec) -> Option<NamespacedName> {
-    let name = spec.jwt.as_ref().map(|jwt| &jwt.jwks.config_map_name).filter(|name| !name.is_empty())?;
-    Some(NamespacedName::new(namespace, name))
+/// Returns the ConfigMaps that a policy in `namespace` refers to.
+pub(crate) fn config_maps(namespace: &str, spec: &RoutePolicySpec) -> impl Iterator<Item = NamespacedName> {
+    let names = key_sets(spec).map(|(_, jwks)| jwks.config_map_name).filter(|name| !name.is_empty());
+    names.map(move |name| NamespacedName::new(namespace, name))
 }
 
 /// Returns the servers in the valid URLs of a policy.
 pub(crate) fn servers(spec: &RoutePolicySpec) -> impl Iterator<Item = Server> {
-    let urls = spec.external_auth.iter().map(|auth| &auth.url).chain(spec.jwt.iter().map(|jwt| &jwt.jwks.url));
-    urls.filter_map(|url| Some(policy_values::server_url(url).ok()?.0))
+    let urls = spec.external_auth.iter().map(|auth| auth.url.clone()).chain(key_sets(spec).map(|(_, jwks)| jwks.url));
+    urls.filter_map(|url| Some(policy_values::server_url(&url).ok()?.0))
 }
 
 /// Reads the files of the policies of one namespace.
@@ -50,9 +55,10 @@ impl<'a> FileReader<'a> {
         findings: &mut Vec<Finding>,
     ) -> (ReferencedFiles, Option<Problem>) {
         let users = self.users(spec, findings).transpose();
-        let keys = self.keys(spec).transpose();
-        let problem = users.as_ref().err().or(keys.as_ref().err()).cloned();
-        (ReferencedFiles { users: users.ok().flatten(), keys: keys.ok().flatten() }, problem)
+        let keys: Vec<_> = key_sets(spec).map(|(at, jwks)| self.keys(&at, &jwks).transpose()).collect();
+        let problem = [&users].into_iter().chain(&keys).find_map(|file| file.as_ref().err()).cloned();
+        let keys = keys.into_iter().map(|file| file.ok().flatten()).collect();
+        (ReferencedFiles { users: users.ok().flatten(), keys }, problem)
     }
 
     fn secret(&self, name: &str) -> Result<(NamespacedName, &'a files::Files), String> {
@@ -80,22 +86,23 @@ impl<'a> FileReader<'a> {
         Some(file.map_err(|why| Problem::new("RefNotFound", field, why)))
     }
 
-    fn keys(&mut self, spec: &RoutePolicySpec) -> Option<Result<SecretFile, Problem>> {
+    fn keys(&mut self, at: &str, jwks: &PolicyJwks) -> Option<Result<SecretFile, Problem>> {
         let no_key = || Err(format!("the key {} is missing", files::JWKS));
-        let (field, file) = if let Some(key) = config_map(self.namespace, spec) {
+        let (field, file) = if !jwks.config_map_name.is_empty() {
+            let key = NamespacedName::new(self.namespace, &jwks.config_map_name);
             let view = self.view;
             let file = self.key_sets.entry(key).or_insert_with_key(|key| {
                 let map = view.config_map(key).ok_or_else(|| format!("ConfigMap {key} {MISSING}"))?;
                 let file = map.parse(files::JWKS, files::key_set).unwrap_or_else(no_key);
                 file.map_err(|why| format!("ConfigMap {key} is invalid: {why}"))
             });
-            ("spec.jwt.jwks.configMapName", file.clone())
+            (format!("{at}.jwks.configMapName"), file.clone())
         } else {
-            let name = Some(&spec.jwt.as_ref()?.jwks.secret_name).filter(|name| !name.is_empty())?;
+            let name = Some(&jwks.secret_name).filter(|name| !name.is_empty())?;
             let file = self.secret(name).and_then(|(key, found)| {
                 found.key_set.clone().unwrap_or_else(no_key).map_err(|why| format!("Secret {key} is invalid: {why}"))
             });
-            ("spec.jwt.jwks.secretName", file)
+            (format!("{at}.jwks.secretName"), file)
         };
         Some(file.map_err(|why| Problem::new("RefNotFound", field, why)))
     }

@@ -7,6 +7,8 @@ use super::fields::{Parsed, each, field, invalid, networks};
 use crate::ingress::annotations::policy_values;
 use crate::objects::{PolicyCondition, PolicyRedirect, PolicyResponse, PolicyRule, PolicyTextMatch};
 
+const ONE_TEST: &str = "set exactly one of path, methods, host, header, sourceRanges and scheme";
+
 /// Returns the rules and the memory of their regexes.
 pub(super) fn compile(specs: &[PolicyRule]) -> Parsed<(Vec<Rule>, usize)> {
     let rules = each("spec.rules", specs, RULES_MAX, rule)?;
@@ -45,6 +47,7 @@ fn rule(at: &str, spec: &PolicyRule) -> Parsed<Rule> {
 
 fn condition(at: &str, spec: &PolicyCondition) -> Parsed<RuleCondition> {
     let test = match (&spec.path, &spec.methods, &spec.host, &spec.header, &spec.source_ranges) {
+        _ if spec.scheme.is_some() => return scheme(at, spec),
         (Some(PolicyTextMatch { exact, prefix, regex }), None, None, None, None) => {
             RuleTest::Path(values(exact, prefix, regex))
         }
@@ -61,9 +64,20 @@ fn condition(at: &str, spec: &PolicyCondition) -> Parsed<RuleCondition> {
             RuleTest::Header(header.name.to_ascii_lowercase(), values(&header.exact, &header.prefix, &header.regex))
         }
         (None, None, None, None, Some(ranges)) => RuleTest::Client(networks(&format!("{at}.sourceRanges"), ranges)?),
-        _ => return invalid(at, "set exactly one of path, methods, host, header and sourceRanges"),
+        _ => return invalid(at, ONE_TEST),
     };
     Ok(RuleCondition { test, not: spec.not })
+}
+
+fn scheme(at: &str, spec: &PolicyCondition) -> Parsed<RuleCondition> {
+    if *spec != (PolicyCondition { scheme: spec.scheme.clone(), not: spec.not, ..PolicyCondition::default() }) {
+        return invalid(at, ONE_TEST);
+    }
+    match spec.scheme.as_deref() {
+        Some("https") => Ok(RuleCondition { test: RuleTest::Https, not: spec.not }),
+        Some("http") => Ok(RuleCondition { test: RuleTest::Https, not: !spec.not }),
+        _ => invalid(&format!("{at}.scheme"), "expected http or https"),
+    }
 }
 
 fn values(exact: &[String], prefix: &[String], regex: &[String]) -> Vec<TextMatch> {

@@ -127,7 +127,7 @@ pub(super) fn route_policies(cluster: &ClusterState, namespace: &str) -> Vec<Key
         let targets = policy.spec.target_refs.iter().filter_map(|target| target.id(namespace));
         keys.extend(targets.map(Key::Object));
         keys.extend(references::secrets(namespace, &policy.spec).map(Key::Files));
-        keys.extend(references::config_map(namespace, &policy.spec).map(Key::ConfigMap));
+        keys.extend(references::config_maps(namespace, &policy.spec).map(Key::ConfigMap));
         keys.extend(references::servers(&policy.spec).flat_map(|server| Key::of_server(namespace, &server)));
     }
     keys

@@ -40,6 +40,11 @@ fn accepted(engine: &Engine, name: &str) -> &'static str {
 #[test]
 fn an_invalid_field_is_named_and_rejects_the_ingress() {
     let jwt = |jwks: Value| json!({"issuer": "i", "audiences": ["a"], "jwks": jwks});
+    let with_jwt = |field: &str, value: Value| {
+        let mut spec = json!({"jwt": jwt(json!({"url": "https://a.io"}))});
+        spec["jwt"][field] = value;
+        spec
+    };
     let when = |condition: Value| json!({"rules": [{"when": [condition], "respond": {"statusCode": 403}}]});
     let set = |name: &str, value: &str| json!({"requestHeaders": {"set": [{"name": name, "value": value}]}});
     for (spec, expected) in [
@@ -81,6 +86,22 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
             "spec.rules[0].when[0].path.regexp: unknown field",
         ),
         (when(json!({"methods": ["post"]})), "methods must be in upper case"),
+        (when(json!({"scheme": "HTTPS"})), "spec.rules[0].when[0].scheme"),
+        (when(json!({"scheme": "https", "methods": ["GET"]})), "spec.rules[0].when[0]: set exactly one"),
+        (json!({"timeouts": {"connectSeconds": 0}}), "spec.timeouts.connectSeconds: 0 is not"),
+        (json!({"timeouts": {"request": "5s"}}), "spec.timeouts.request: unknown field"),
+        (json!({"retry": {"attempts": 11}}), "spec.retry.attempts: 11 exceeds"),
+        (json!({"retry": {"attempts": 1, "statusCodes": [200]}}), "spec.retry.statusCodes[0]"),
+        (json!({"loadBalancing": {"algorithm": "RoundRobin", "header": "a"}}), "spec.loadBalancing: set at most"),
+        (json!({"loadBalancing": {"algorithm": "ConsistentHash", "cookie": "a b"}}), "spec.loadBalancing.cookie"),
+        (json!({"compression": {"encodings": ["gzip"], "types": ["html"]}}), "spec.compression: types"),
+        (json!({"limits": {"concurrent": 1, "byClaim": "sub"}}), "spec.limits.byClaim"),
+        (json!({"limits": {"concurrent": 1, "byHeader": "a b"}}), "spec.limits.byHeader"),
+        (with_jwt("requiredClaims", json!([{"claim": "a", "values": []}])), "spec.jwt.requiredClaims[0].values"),
+        (with_jwt("claimsToHeaders", json!([{"claim": ".".repeat(9), "header": "a"}])), "claimsToHeaders[0].claim"),
+        (with_jwt("requiredClaims", json!([{"claim": "a".repeat(257), "values": ["a"]}])), "requiredClaims[0].claim"),
+        (with_jwt("cookieName", json!("a=b")), "spec.jwt.cookieName"),
+        (with_jwt("additionalIssuers", json!([jwt(json!({"url": "https://b.io"}))])), "additionalIssuers[0].issuer"),
     ] {
         let engine = engine([policy("p", 0, spec.clone()), ingress("i", &json!({POLICY: "p"}))]);
         assert_eq!(accepted(&engine, "p"), "Invalid", "{spec}");
@@ -225,4 +246,28 @@ fn a_changed_secret_replaces_the_users_of_a_policy() {
     let translation = engine.translation();
     let files: Vec<_> = translation.fleets.values().flat_map(|fleet| fleet.secrets.values()).collect();
     assert!(matches!(files[..], [file] if file.as_slice().starts_with(b"bob:")));
+}
+
+#[test]
+fn a_rule_is_closed_if_its_policies_would_multiply_its_size() {
+    for (name_bytes, is_served) in [(20, true), (250, false)] {
+        let target = json!({"group": GROUP, "kind": "HTTPRoute", "name": "r"});
+        let spec = json!({"denySourceRanges": ["10.0.0.0/8"], "targetRefs": [target]});
+        let policies = (0..20).map(|n| policy(&format!("{}{n}", "p".repeat(name_bytes)), n, spec.clone()));
+        let listeners = json!([{"name": "http", "port": 80, "protocol": "HTTP"}]);
+        let redirect = json!({"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}});
+        let objects = [
+            manifest("Gateway", "a", "g", 0, json!({"gatewayClassName": "scalws", "listeners": listeners})),
+            manifest(
+                "HTTPRoute",
+                "a",
+                "r",
+                0,
+                json!({"parentRefs": [{"name": "g"}], "rules": [{"filters": [redirect]}]}),
+            ),
+        ];
+        let engine = engine(policies.chain(objects.map(|one| Change::Put(object(one)))));
+        let findings = draft(&engine, ObjectKind::HttpRoute, "r").findings;
+        assert_eq!(findings.iter().all(|finding| !finding.message.contains("3 KiB")), is_served, "{findings:?}");
+    }
 }

@@ -34,6 +34,19 @@ stories:
             responseHeaders: {remove: [server], set: [[x-b, b]]}
             accessLog: ingressNginx
             compression: {encodings: [br, gzip], types: [text/html], minBytes: 256}
+  headers have variables, and an invalid one removes the client's value:
+    fleet:
+      forwarded: {trustedProxies: [0.0.0.0/0], trustedHops: 2}
+      headers: {request: {X-A: $host, X-B: "$$1", X-C: "", X-D: $unknown}, response: {X-E: $ssl_client_s_dn}}
+    expect:
+      resources:
+        listener/tcp/443:
+          options:
+            forwarded: {hops: 2}
+            requestHeaders: {remove: [x-c, x-d], set: [[x-b, $1]]}
+            computedRequestHeaders: [[x-a, [host]]]
+            computedResponseHeaders: [[x-e, [{certificate: subject}]]]
+      findings: [ProxyFleet/scalws/default Warning SettingInvalid ... unknown variable]
   the limit for response headers has a default:
     fleet: {ingress: {defaults: {proxyBufferSizeBytes: 131072}}}
     expect:

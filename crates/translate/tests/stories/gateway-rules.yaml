@@ -165,6 +165,24 @@ stories:
       resources: {pool/a/web/80/: null}
       findings: [BackendTLSPolicy/a/p Warning Rejected, Ingress/a/i Warning ReferenceInvalid ... BackendTLSPolicy a/p]
 
+  an external name needs the fleet's permission for the namespace of its Service:
+    fleet: {tenancy: {externalNames: [a]}}
+    objects:
+      - {apiVersion: v1, kind: Service, metadata: {namespace: a, name: files}, spec: {type: ExternalName, externalName: files.y.io}}
+      - {apiVersion: v1, kind: Service, metadata: {namespace: a, name: local}, spec: {type: ExternalName, externalName: localhost}}
+      - {apiVersion: v1, kind: Service, metadata: {namespace: z, name: files}, spec: {type: ExternalName, externalName: files.y.io}}
+    gatewayApi:
+      Gateway/a/g: *gateway
+      ReferenceGrant/z/all: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: a}], to: [{group: "", kind: Service}]}
+      HTTPRoute/a/r:
+        parentRefs: *g
+        rules: [{backendRefs: [{name: files, port: 81}, {name: local, port: 81}, {namespace: z, name: files, port: 81}]}]
+    expect:
+      resources: {pool/a/files/81/: {members: {dns: {host: files.y.io, port: 81}}}, pool/a/local/81/: null, pool/z/files/81/: null}
+      findings:
+        - HTTPRoute/a/r Warning ReferenceInvalid ... "localhost"
+        - HTTPRoute/a/r Warning ReferenceInvalid ... tenancy.externalNames
+
   external names and unknown application protocols are refused:
     objects:
       - {apiVersion: v1, kind: Service, metadata: {namespace: a, name: external}, spec: {type: ExternalName, externalName: web.b.svc, ports: [{port: 80}]}}

@@ -88,6 +88,14 @@ stories:
     expect:
       hosts: {h.x.io: {owner: demo, certificates: [], routes: [prefix /a/.* -> demo/a:80]}}
       findings: ["Ingress/demo/a Warning PathLiteral: ... use-regex", Ingress/other/c Warning HostConflict]
+  A regex without access control that relied on another Ingress's regex mode keeps its requests from a wider path:
+    ingresses:
+    - {name: demo/a, created: 1, annotations: {use-regex: "true"}, rules: [h.x.io /(.*) Prefix a:80]}
+    - {name: demo/b, created: 2, rules: [h.x.io /ad/.* Prefix b:80]}
+    expect:
+      hosts:
+        h.x.io: {owner: demo, certificates: [], routes: ['regex (?i)/ad/\.\* -> demo/b:80', "regex (?i)/ad/ -> 503", "regex (?i)/(.*) -> demo/a:80"]}
+      findings: [Ingress/demo/b Note RegexMode, "Ingress/demo/b Warning PathLiteral: ... 503"]
   A protected regex that relied on another Ingress's regex mode fails closed:
     ingresses:
     - {name: demo/a, created: 1, annotations: {use-regex: "true"}, rules: [h.x.io /(.*) Prefix a:80]}

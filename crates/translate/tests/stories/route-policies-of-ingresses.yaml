@@ -6,6 +6,28 @@ configMaps:
   a/private: {jwks.json: '{"keys": [{"kty": "EC", "d": "x"}]}'}
   a/headers: {x-a: map, x-b: map}
 stories:
+  each issuer has its keys, and a limit by claim counts by address on paths without authentication:
+    gatewayApi:
+      RoutePolicy/a/p:
+        jwt:
+          issuer: one
+          audiences: [shop]
+          jwks: {url: "https://id.x.io/"}
+          additionalIssuers: [{issuer: two, audiences: [api], jwks: {configMapName: keys}}]
+          requiredClaims: [{claim: a.b, values: [c]}]
+          cookieName: token
+        limits: {concurrent: 1, byClaim: sub, perRoute: true}
+        rules: [{when: [{scheme: http}], respond: {statusCode: 403}}]
+    ingresses:
+    - {name: a/i, annotations: {scalws.io/policy: p}, rules: [h.x.io / Prefix web:80, h.x.io /.well-known/acme-challenge Prefix web:80]}
+    expect:
+      resources:
+        policy/a/p/RoutePolicy:
+          jwt: {additionalIssuers: [{issuer: two, keys: {remote: null}}], requiredClaims: [{claim: a.b, values: [c]}], cookie: token}
+          limits: {key: {claim: sub}, perRoute: true}
+          rules: [{when: [{test: https, not: true}]}]
+        "policy/a/p/RoutePolicy:no-auth": {limits: {key: null, perRoute: true}}
+
   every field reaches the resource, and paths without authentication keep the rest:
     fleet: {tenancy: {allowedResponseHeaders: [X-A, x-b]}}
     gatewayApi:

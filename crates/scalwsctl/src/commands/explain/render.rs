@@ -88,7 +88,9 @@ fn condition(Condition { any_of, otherwise }: &Condition) -> String {
 fn steps(steps: &[Step], wide: bool, paint: Paint) -> String {
     let mut rows = Vec::new();
     for group in steps.chunk_by(|a, b| a.stage == b.stage) {
-        if !wide && matches!(group[0].stage, Stage::Headers | Stage::Timeouts | Stage::Retries) {
+        // Settings that come from a policy are not visible in the route's own manifest.
+        let is_detail = matches!(group[0].stage, Stage::Headers | Stage::Timeouts | Stage::Retries);
+        if !wide && is_detail && group.iter().all(|step| step.from.is_empty()) {
             continue;
         }
         let shown = if wide || group[0].stage != Stage::Outranked { group.len() } else { MAX_ITEMS };

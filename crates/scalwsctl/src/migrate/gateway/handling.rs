@@ -193,6 +193,7 @@ impl Handler<'_> {
             target,
             path: &path,
             headers,
+            certificate: &[],
             captures: found.captures.as_ref(),
             budget,
         };
@@ -215,7 +216,7 @@ impl Handler<'_> {
                     break;
                 }
                 Check::Access(at) => self.record_access(&route.policies[at]),
-                Check::DenyList(_) | Check::Limits(_) | Check::Preflight | Check::Rules(_) => {}
+                Check::DenyList(_) | Check::Limits(_) | Check::ClaimLimits(_) | Check::Preflight | Check::Rules(_) => {}
             }
         }
         result.map(drop).map_err(Outcome::from)

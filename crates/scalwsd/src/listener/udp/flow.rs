@@ -102,7 +102,7 @@ impl Flow {
 }
 
 impl Upstream {
-    fn connect(snapshot: &Snapshot, Backend { name, pool }: Backend) -> Result<Upstream, Refusal> {
+    fn connect(snapshot: &Snapshot, Backend { name, pool, .. }: Backend) -> Result<Upstream, Refusal> {
         if pool.tls.is_some() {
             return Err(Refusal::unavailable(Reason::NoBackend, "the pool requires TLS, which UDP cannot carry"));
         }

@@ -175,6 +175,7 @@ mod tests {
             issuer: None,
             pem: None,
             principal: Some("spiffe://a/b".to_owned()),
+            variables: Vec::new(),
         };
         let direct = Origin { peer_port: 4711, ..Origin::direct(client, &authority, &options) };
         for (origin, expected) in [

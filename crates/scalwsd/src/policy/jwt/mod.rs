@@ -1,20 +1,23 @@
 //! Validates bearer tokens (RFC 6750) that are JSON Web Tokens (RFC 7519).
 
+mod claims;
 mod key_set;
 mod provider;
 mod remote;
 
 use std::sync::Arc;
 
-use config::Jwks;
+use config::{Jwks, JwtIssuer, RequiredClaim};
 use http::StatusCode;
-use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue, WWW_AUTHENTICATE};
+use http::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderName, HeaderValue, WWW_AUTHENTICATE};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{AlgorithmFamily, Header, Validation};
+use percent_encoding::percent_decode;
 use proxy_api::admin::codes;
 use router::Reason;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
+pub(super) use self::claims::Claims;
 use self::key_set::KeySet;
 pub(super) use self::remote::KeyCaches;
 use self::remote::RemoteKeys;
@@ -27,15 +30,22 @@ const TOKEN_BYTES_MAX: usize = 16 << 10;
 /// The tolerance for clock skew in `exp` and `nbf`.
 const LEEWAY_SECONDS: u64 = 60;
 
-type Claims = Map<String, Value>;
-
 /// The runtime form of [`config::Jwt`].
 #[derive(Debug)]
 pub(super) struct Jwt {
+    /// At least one.
+    issuers: Box<[Issuer]>,
+    cookie: Option<String>,
+    required_claims: Box<[RequiredClaim]>,
+    claim_headers: Box<[(String, HeaderName)]>,
+}
+
+#[derive(Debug)]
+struct Issuer {
+    name: String,
     /// One for each family of asymmetric algorithms. HMAC is excluded, because the keys are public.
     validations: [Validation; 3],
     keys: KeySource,
-    claim_headers: Box<[(String, HeaderName)]>,
 }
 
 #[derive(Debug)]
@@ -47,6 +57,72 @@ enum KeySource {
 impl Jwt {
     pub(super) fn build(jwt: &config::Jwt, pools: &Pools, keys: &Keys, caches: &mut KeyCaches) -> Result<Jwt, Fault> {
         provider::install();
+        let issuers = jwt.issuers().map(|issuer| Issuer::build(issuer, pools, keys, caches));
+        let claim_headers = jwt.claim_headers.iter().map(|(claim, name)| Ok((claim.clone(), changeable_name(name)?)));
+        Ok(Jwt {
+            issuers: issuers.collect::<Result<_, Fault>>()?,
+            cookie: jwt.cookie.clone(),
+            required_claims: jwt.required_claims.as_slice().into(),
+            claim_headers: claim_headers.collect::<Result<_, Fault>>()?,
+        })
+    }
+
+    /// Returns the headers that carry claims.
+    pub(super) fn header_names(&self) -> impl Iterator<Item = &HeaderName> {
+        self.claim_headers.iter().map(|(_, name)| name)
+    }
+
+    /// Returns the headers for the claims of a valid token.
+    pub(super) fn headers(&self, claims: &Claims) -> Vec<(HeaderName, HeaderValue)> {
+        let header = |(claim, name): &(String, HeaderName)| Some((name.clone(), claims.text(claim)?.try_into().ok()?));
+        self.claim_headers.iter().filter_map(header).collect()
+    }
+
+    /// Validates the request's token and returns its claims. If it has one in `Authorization` and one in the cookie,
+    /// both must be valid, because the backend may trust either. The claims are then those of the former.
+    pub(super) async fn check(&self, headers: &HeaderMap) -> Result<Claims, Denial> {
+        // Without a token, the challenge has no error code (RFC 6750 section 3.1).
+        let missing = || challenge("Bearer", "missing or malformed bearer token");
+        let mut claims = None;
+        if let Some(name) = &self.cookie
+            && let Some(token) = cookie_token(headers, name)?
+        {
+            claims = Some(self.validate(token).await?);
+        }
+        if !headers.get_all(AUTHORIZATION).iter().all(is_password) {
+            claims = Some(self.validate(bearer_token(headers).ok_or_else(missing)?).await?);
+        }
+        claims.ok_or_else(missing)
+    }
+
+    async fn validate(&self, token: &str) -> Result<Claims, Denial> {
+        if token.len() > TOKEN_BYTES_MAX {
+            return Err(invalid("the token is larger than 16 KiB"));
+        }
+        let issuer = match &*self.issuers {
+            [only] => only,
+            // The unverified claim only selects the keys. It is checked again with the signature.
+            several => {
+                let unverified = jsonwebtoken::dangerous::insecure_decode::<Claims>(token);
+                let unverified = unverified.map_err(|_| invalid("the token is malformed"))?.claims;
+                let name = unverified.get("iss").and_then(Value::as_str);
+                let issuer = several.iter().find(|issuer| Some(issuer.name.as_str()) == name);
+                issuer.ok_or_else(|| invalid("the token has another issuer"))?
+            }
+        };
+        let claims = issuer.validate(token).await?;
+        if !self.required_claims.iter().all(|required| claims.satisfy(required)) {
+            // RFC 6750 section 3.1.
+            let challenge = HeaderValue::from_static("Bearer error=\"insufficient_scope\"");
+            let denial = Denial::new(Reason::Jwt, StatusCode::FORBIDDEN, "the token lacks a required claim");
+            return Err(denial.with(WWW_AUTHENTICATE, [&challenge]));
+        }
+        Ok(claims)
+    }
+}
+
+impl Issuer {
+    fn build(jwt: JwtIssuer, pools: &Pools, keys: &Keys, caches: &mut KeyCaches) -> Result<Issuer, Fault> {
         let validations = [AlgorithmFamily::Rsa, AlgorithmFamily::Ec, AlgorithmFamily::Ed].map(|family| {
             let mut validation = Validation::new_for_family(family);
             validation.set_required_spec_claims(&["exp", "iss", "aud"]);
@@ -71,22 +147,10 @@ impl Jwt {
                 KeySource::File(set)
             }
         };
-        let claim_headers = jwt.claim_headers.iter().map(|(claim, name)| Ok((claim.clone(), changeable_name(name)?)));
-        Ok(Jwt { validations, keys, claim_headers: claim_headers.collect::<Result<_, Fault>>()? })
+        Ok(Issuer { name: jwt.issuer, validations, keys })
     }
 
-    /// Returns the headers that carry claims.
-    pub(super) fn header_names(&self) -> impl Iterator<Item = &HeaderName> {
-        self.claim_headers.iter().map(|(_, name)| name)
-    }
-
-    /// Validates the request's token and returns the headers for its claims.
-    pub(super) async fn check(&self, headers: &HeaderMap) -> Result<Vec<(HeaderName, HeaderValue)>, Denial> {
-        // Without a token, the challenge has no error code (RFC 6750 section 3.1).
-        let token = bearer_token(headers).ok_or_else(|| challenge("Bearer", "missing or malformed bearer token"))?;
-        if token.len() > TOKEN_BYTES_MAX {
-            return Err(invalid("the token is larger than 16 KiB"));
-        }
+    async fn validate(&self, token: &str) -> Result<Claims, Denial> {
         let header = jsonwebtoken::decode_header(token).map_err(|_| invalid("the token's header is invalid"))?;
         if header.crit.is_some() {
             return Err(invalid("the token has critical extensions"));
@@ -108,9 +172,7 @@ impl Jwt {
                 }
             }
         };
-        let claims = claims.ok_or_else(|| invalid("no key verifies the token's signature"))?;
-        let header = |(claim, name): &(String, HeaderName)| Some((name.clone(), claim_value(claims.get(claim)?)?));
-        Ok(self.claim_headers.iter().filter_map(header).collect())
+        claims.ok_or_else(|| invalid("no key verifies the token's signature"))
     }
 }
 
@@ -137,8 +199,14 @@ fn verify(token: &str, header: &Header, keys: &KeySet, validation: &Validation) 
     Ok(None)
 }
 
+/// Returns whether `Authorization` has Basic credentials that no backend can take for a token, which has dots.
+fn is_password(value: &HeaderValue) -> bool {
+    let value = value.as_bytes();
+    value.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic ")) && !value.contains(&b'.')
+}
+
 /// Returns `None` for a repeated header, of which the backend could use a value that was not validated.
-fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+pub(super) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     let mut lines = headers.get_all(AUTHORIZATION).iter();
     let only = lines.next()?;
     if lines.next().is_some() {
@@ -148,19 +216,28 @@ fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim_start_matches(' '))
 }
 
-/// Converts a claim to a header value, omitting what a backend would parse as another value.
-fn claim_value(claim: &Value) -> Option<HeaderValue> {
-    let is_exact = |text: &&str| !text.is_empty() && config::text::header_value(text).is_ok();
-    let text = match claim {
-        Value::String(text) => Some(text.as_str()).filter(is_exact)?.to_owned(),
-        Value::Number(_) | Value::Bool(_) => claim.to_string(),
-        Value::Array(items) => {
-            let items: Vec<&str> = items.iter().map(Value::as_str).collect::<Option<_>>()?;
-            items.into_iter().filter(is_exact).filter(|item| !item.contains(',')).collect::<Vec<_>>().join(",")
+/// Returns the value of a cookie. Fails if there are several that a lenient backend could take for it: PHP reads `a.b`
+/// as `a_b`, and some parsers ignore case, decode names, or split at commas and spaces.
+fn cookie_token<'h>(headers: &'h HeaderMap, name: &str) -> Result<Option<&'h str>, Denial> {
+    let fold =
+        |name: &[u8]| Vec::from_iter(percent_decode(name).filter(u8::is_ascii_alphanumeric)).to_ascii_lowercase();
+    let wanted = fold(name.as_bytes());
+    let mut found = None;
+    for pair in headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';')) {
+        // Each piece but the last is followed by `=`, and so may end in a name.
+        let pieces = pair.split(|byte| *byte == b'=').rev().skip(1);
+        let last_word = |piece: &'h [u8]| piece.trim_ascii().rsplit(|byte| b", \t\"".contains(byte)).next();
+        let mentions =
+            pieces.filter(|piece| fold(piece) == wanted || last_word(piece).is_some_and(|it| fold(it) == wanted));
+        let value = str::from_utf8(pair).ok().and_then(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='));
+        match (mentions.count(), value, found) {
+            (0, ..) => {}
+            (1, Some(value), None) => found = Some(value.trim_matches('"')),
+            _ => return Err(invalid("the request has several cookies that could be the token")),
         }
-        Value::Null | Value::Object(_) => return None,
-    };
-    HeaderValue::from_bytes(text.as_bytes()).ok().filter(|value| !value.is_empty())
+    }
+    // A logout often leaves an empty cookie.
+    Ok(found.filter(|token| !token.is_empty()))
 }
 
 fn challenge(value: &'static str, why: &'static str) -> Denial {

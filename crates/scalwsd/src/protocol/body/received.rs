@@ -12,6 +12,7 @@ use futures_util::FutureExt;
 use h2::{FlowControl, RecvStream};
 use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
+use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
@@ -32,6 +33,8 @@ enum Kind {
     Http1(IncomingBody),
     Http2(Box<Http2Body>),
     Stored(Box<StoredBody>),
+    /// The mutex only makes it `Sync`.
+    Converted(Box<Mutex<UnsyncBoxBody<Bytes, BodyError>>>),
 }
 
 /// A body that has already been read.
@@ -73,6 +76,11 @@ impl ReceivedBody {
         ReceivedBody(Kind::Stored(Box::new(StoredBody { data, trailers, has_length })))
     }
 
+    /// Wraps a body that is converted from gRPC-Web as it arrives. Its length is unknown.
+    pub(crate) fn converted(body: UnsyncBoxBody<Bytes, BodyError>) -> ReceivedBody {
+        ReceivedBody(Kind::Converted(Box::new(Mutex::new(body))))
+    }
+
     /// Starts to receive the body of an HTTP/2 message with these headers.
     pub fn http2(mut stream: RecvStream, headers: &HeaderMap) -> ReceivedBody {
         if stream.is_end_stream() {
@@ -92,6 +100,7 @@ impl ReceivedBody {
     pub(crate) fn is_received(&self) -> bool {
         match &self.0 {
             Kind::Empty | Kind::Stored(_) => true,
+            Kind::Converted(body) => body.lock().is_end_stream(),
             Kind::Http1(body) => body.is_received(),
             Kind::Http2(body) => body.inbox.lock().is_closed,
         }
@@ -168,6 +177,7 @@ impl Body for ReceivedBody {
             Kind::Empty => Poll::Ready(None),
             Kind::Http1(body) => body.poll_frame(cx).map(|frame| frame.map_err(BodyError::http).transpose()),
             Kind::Http2(body) => body.poll_frame(cx),
+            Kind::Converted(body) => Pin::new(body.get_mut()).poll_frame(cx),
             Kind::Stored(body) if body.data.is_empty() => {
                 Poll::Ready(body.trailers.take().map(Frame::trailers).map(Ok))
             }
@@ -179,6 +189,7 @@ impl Body for ReceivedBody {
         match &self.0 {
             Kind::Empty => true,
             Kind::Http1(body) => body.remaining() == Some(0),
+            Kind::Converted(body) => body.lock().is_end_stream(),
             Kind::Stored(body) => body.data.is_empty() && body.trailers.is_none(),
             Kind::Http2(body) => {
                 let inbox = body.inbox.lock();
@@ -192,7 +203,7 @@ impl Body for ReceivedBody {
             Kind::Empty => SizeHint::with_exact(0),
             Kind::Http1(body) => body.remaining().map_or_else(SizeHint::new, SizeHint::with_exact),
             Kind::Stored(body) if body.has_length => SizeHint::with_exact(body.data.len() as u64),
-            Kind::Stored(_) => SizeHint::new(),
+            Kind::Stored(_) | Kind::Converted(_) => SizeHint::new(),
             Kind::Http2(body) => body.remaining.map_or_else(SizeHint::new, SizeHint::with_exact),
         }
     }

@@ -282,6 +282,15 @@ impl UnreadBody {
         UnreadBody { incoming, awaits_continue, read_timeout }
     }
 
+    /// Takes the body out, so that a conversion of it can [replace](UnreadBody::replace) it.
+    pub(crate) fn take(&mut self) -> ReceivedBody {
+        self.incoming.take().unwrap_or_default()
+    }
+
+    pub(crate) fn replace(&mut self, incoming: ReceivedBody) {
+        self.incoming = Some(incoming).filter(|incoming| !incoming.is_end_stream());
+    }
+
     /// Returns the length of the body in bytes, if it is known.
     pub fn length(&self) -> Option<u64> {
         self.incoming.as_ref().map_or(Some(0), |incoming| incoming.size_hint().exact())

@@ -121,6 +121,13 @@ fn is_alias(one: &str, other: &HeaderName) -> bool {
     one.len() == other.len() && one != other && one.bytes().map(cgi_byte).eq(other.bytes().map(cgi_byte))
 }
 
+/// Returns the value of a request header, unless it is empty or a backend could read another one instead.
+pub(crate) fn only_value<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h HeaderValue> {
+    let is_same = |other: &HeaderName| other == name || is_alias(name, other);
+    let count = headers.iter().filter(|(other, _)| is_same(other)).count();
+    headers.get(name).filter(|value| count == 1 && !value.is_empty())
+}
+
 pub(crate) fn remove_where(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
     let names: Vec<HeaderName> = headers.keys().filter(|name| unwanted(name.as_str())).cloned().collect();
     for name in names {

@@ -6,8 +6,8 @@ pub mod subrequest;
 
 use bytes::Bytes;
 pub use edits::HeaderEdits;
-pub(crate) use edits::remove_where;
 use edits::{cgi_byte, join_cookies};
+pub(crate) use edits::{only_value, remove_where};
 use http::header::{
     AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, Entry, FORWARDED, HOST, HeaderMap,
     HeaderName, HeaderValue, SET_COOKIE, TE,
@@ -167,7 +167,9 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
             id
         }
     };
-    options.request_headers.apply(headers);
+    for edits in origin.listener_headers() {
+        edits.apply(headers);
+    }
     id
 }
 

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use config::CertificateField;
 use http::Version;
 use http::header::{HOST, HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
@@ -59,6 +60,8 @@ pub struct Origin<'a> {
     pub authority: &'a Authority,
     /// The options of the listener.
     pub options: &'a ForwardingOptions,
+    /// The listener's request headers that have variables, expanded for this request.
+    pub computed_headers: Option<&'a HeaderEdits>,
     /// The client certificate headers, if the host requests a certificate.
     pub certificate: Option<&'a CertificateHeaders>,
     /// The subrequests that led to this request. Empty if it comes from a client.
@@ -78,6 +81,8 @@ pub struct CertificateHeaders {
     pub pem: Option<HeaderValue>,
     /// For a verified certificate, its first URI name, or else its first DNS name, or else its subject.
     pub principal: Option<String>,
+    /// The values of the `$ssl_client_*` variables.
+    pub variables: Vec<(CertificateField, HeaderValue)>,
 }
 
 /// Forwarding headers received from a trusted proxy.
@@ -103,6 +108,7 @@ impl<'a> Origin<'a> {
             tls: https,
             authority,
             options,
+            computed_headers: None,
             certificate: None,
             subrequests: &[],
         }
@@ -125,6 +131,7 @@ impl<'a> Origin<'a> {
             target: head.uri.path_and_query().map_or("/", |target| target.as_str()),
             path,
             headers: &head.headers,
+            certificate: self.certificate.map_or(&[], |certificate| &certificate.variables),
             captures,
             budget,
         }
@@ -147,6 +154,16 @@ impl<'a> Origin<'a> {
         headers.extend(self.options.trust.header().map(|name| (name.clone(), address(self.client))));
         headers.insert(X_FORWARDED_FOR, self.forwarded_for(&self.forwarded(original), &address(self.client)));
         headers
+    }
+
+    /// Returns the listener's changes to the request headers, in order.
+    pub fn listener_headers(&self) -> impl Iterator<Item = &'a HeaderEdits> + use<'a> {
+        std::iter::once(&self.options.request_headers).chain(self.computed_headers)
+    }
+
+    /// Returns the client's address and port. The port is 0 if a trusted proxy reported the address.
+    pub fn client_socket(&self) -> SocketAddr {
+        SocketAddr::new(self.client, if self.client == self.peer { self.peer_port } else { 0 })
     }
 
     /// Marks a subrequest of this request. Call it after all other header changes.

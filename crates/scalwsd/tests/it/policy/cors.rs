@@ -1,9 +1,11 @@
 //! Tests CORS.
 
+use config::{Action, Body, FragmentBody, Kind, Method, PathMatch};
 use serde_json::{Value, json};
 
 use super::{ALI, Guarded, UPGRADE, UPGRADED, guarded_route, lines};
 use crate::backend::refusing;
+use crate::fixture::{act, claims, forward_to, fragment_id, put};
 
 const ALLOWED_ORIGIN: &str = "Origin: https://x.b.example";
 const OTHER_ORIGIN: &str = "Origin: https://evil.example";
@@ -85,7 +87,7 @@ async fn the_gateway_api_answers_every_preflight_and_never_sends_a_star_with_cre
     let mut guarded = Guarded::new().await;
     let origin = Some("https://x.b.example");
     for (origins, list, credentials, expected) in [
-        (&["*"][..], "*", true, [origin, Some("PUT"), Some("x-a, x-b"), None, Some("true")]),
+        (&["*"][..], "*", true, [origin, Some("PUT"), Some("x-a, x-b"), Some("server"), Some("true")]),
         (&["*"], "*", false, [origin, Some("*"), Some("*"), Some("*"), None]),
         (&["https://*.example:443"], "A,B", true, [origin, Some("A,B"), Some("A,B"), Some("A,B"), Some("true")]),
         (&["https://*"], "", false, [origin, None, None, None, None]),
@@ -118,4 +120,39 @@ async fn a_gateway_preflight_skips_authentication_but_not_an_earlier_allow_list(
     for (client, status) in [(1, 204), (2, 403)] {
         assert_eq!(guarded.fetch(client, "OPTIONS /", &[ALLOWED_ORIGIN, PREFLIGHT]).await.status, status);
     }
+}
+
+#[tokio::test]
+async fn a_preflight_goes_to_the_route_of_its_method_only_if_that_has_cors_and_none_matches_options() {
+    let mut guarded = Guarded::new().await;
+    let mut settings = cors("https://*.b.example");
+    settings["gatewayApi"] = json!(true);
+    guarded.set_policy(json!({"cors": settings})).await;
+    let plain = act(Action::Forward(forward_to("app")));
+    let routes = [
+        ("/cors", Some("PUT"), guarded_route()),
+        ("/plain", Some("PUT"), plain.clone()),
+        ("/explicit", Some("PUT"), guarded_route()),
+        ("/explicit", Some("OPTIONS"), plain.clone()),
+        ("/wide/cors", Some("PUT"), guarded_route()),
+        ("/wide", None, plain),
+    ];
+    let paths = routes.clone().map(|(path, ..)| PathMatch::Prefix(path.to_owned()));
+    let mut claims = claims(&[guarded.fixture.http], "a.example", &paths);
+    for (claim, (_, method, _)) in claims.matches.iter_mut().zip(&routes) {
+        claim.method = method.map(|method| Method(method.to_owned()));
+    }
+    let body = Body::Fragment(FragmentBody { actions: routes.map(|(.., action)| action).into() });
+    guarded.fixture.commit([put(Kind::Fragment, fragment_id("a.example").name, Some(claims), &body)]).await;
+    for (path, headers, status) in [
+        ("/cors", &[ALLOWED_ORIGIN, PREFLIGHT][..], 204),
+        ("/cors", &[PREFLIGHT], 404),
+        ("/cors", &[ALLOWED_ORIGIN, "Access-Control-Request-Method: DELETE"], 404),
+        ("/plain", &[ALLOWED_ORIGIN, PREFLIGHT], 404),
+        ("/explicit", &[ALLOWED_ORIGIN, PREFLIGHT], 200),
+        ("/wide/cors", &[ALLOWED_ORIGIN, PREFLIGHT], 204),
+    ] {
+        assert_eq!(guarded.fetch(1, &format!("OPTIONS {path}"), headers).await.status, status, "{path} {headers:?}");
+    }
+    assert_eq!(guarded.backend.requests(), 1);
 }

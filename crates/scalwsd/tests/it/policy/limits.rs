@@ -3,9 +3,10 @@
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
-use super::{ALI, Guarded, UPGRADE, UPGRADED, request};
+use super::{ALI, Guarded, UPGRADE, UPGRADED, guarded_route, request};
 use crate::backend::read_head;
-use crate::client::within;
+use crate::client::{get, within};
+use crate::fixture::{fragment, host};
 
 #[tokio::test]
 async fn a_rate_counts_each_address_before_its_password_and_outlives_a_change_of_the_policy() {
@@ -44,5 +45,39 @@ async fn a_concurrency_slot_lasts_until_the_response_or_tunnel_ends() {
         drop(open);
         within(guarded.fixture.worker.proxy.connections.all_closed()).await;
         assert_eq!(guarded.get(&[]).await.status, 200, "after the end of a {status}");
+    }
+}
+
+#[tokio::test]
+async fn a_limit_by_header_counts_a_request_without_one_clear_value_by_its_address() {
+    let mut guarded = Guarded::new().await;
+    let rates = json!([{"requests": 1, "seconds": 86_400, "burst": 0}]);
+    guarded.set_policy(json!({"limits": {"rates": rates, "status": 429, "key": {"header": "x-key"}}})).await;
+    for (client, headers, status) in [
+        (1, &["X-Key: a"][..], 200),
+        (2, &["X-Key: a"], 429),
+        (1, &["X-Key: b"], 200),
+        (2, &["X-Key: 127.0.0.1"], 200),
+        (1, &[], 200),
+        (1, &["X-Key:"], 429),
+        (1, &["X-Key: c", "X-Key: a"], 429),
+        (1, &["X-Key: d", "X_Key: a"], 429),
+    ] {
+        assert_eq!(guarded.fetch(client, "GET /", headers).await.status, status, "{headers:?} from {client}");
+    }
+}
+
+#[tokio::test]
+async fn routes_share_the_counters_of_a_policy_unless_it_counts_per_route() {
+    for (per_route, statuses) in [(false, [200, 429, 429]), (true, [200, 200, 429])] {
+        let mut guarded = Guarded::new().await;
+        let port = guarded.fixture.http;
+        let second = [host(port, "b.example", None), fragment(&[port], "b.example", vec![("/", guarded_route())])];
+        guarded.fixture.commit(second).await;
+        let rates = json!([{"requests": 1, "seconds": 86_400, "burst": 0}]);
+        guarded.set_policy(json!({"limits": {"rates": rates, "status": 429, "perRoute": per_route}})).await;
+        for (name, status) in ["a.example", "b.example", "a.example"].into_iter().zip(statuses) {
+            assert_eq!(get(port, name, "/").await.status, status, "{name}, per route: {per_route}");
+        }
     }
 }

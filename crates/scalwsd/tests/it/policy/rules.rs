@@ -174,3 +174,14 @@ async fn the_policies_of_a_route_share_one_matching_budget() {
     guarded.routes(vec![("/", RouteAction { policies, ..guarded_route() })]).await;
     assert_eq!(guarded.get(&[&header]).await.status, 400);
 }
+
+#[tokio::test]
+async fn a_condition_on_the_scheme_believes_only_a_trusted_proxy() {
+    let mut guarded = Guarded::new().await;
+    guarded.listen(json!({"forwarded": {"trusted": ["127.0.0.2"]}})).await;
+    guarded.set_policy(json!({"rules": [deny(json!("https"), true)]})).await;
+    for (client, scheme, status) in [(1, "https", 403), (2, "https", 200), (2, "http", 403)] {
+        let header = format!("X-Forwarded-Proto: {scheme}");
+        assert_eq!(guarded.fetch(client, "GET /", &[&header]).await.status, status, "{scheme} from {client}");
+    }
+}

@@ -27,12 +27,22 @@ struct Route {
     created: i64,
     shares: Vec<Share>,
     policy: Option<&'static str>,
+    proxy_protocol: Option<config::ProxyProtocol>,
 }
 
 impl Route {
     /// Returns a route to the pool of the same name.
     fn new(name: &'static str, listener: ListenerName) -> Route {
-        Route { name, listener, host: "*", hostname: None, created: 0, shares: vec![share(name, 1)], policy: None }
+        Route {
+            name,
+            listener,
+            host: "*",
+            hostname: None,
+            created: 0,
+            shares: vec![share(name, 1)],
+            policy: None,
+            proxy_protocol: None,
+        }
     }
 
     fn id(&self) -> ResourceId {
@@ -56,7 +66,11 @@ impl Route {
 
     fn put(&self) -> Edit {
         let policies = self.policy.map(policy_name).into_iter().collect();
-        let actions = vec![RouteAction { policies, ..RouteAction::of(Action::Stream(self.shares.clone())) }];
+        let actions = vec![RouteAction {
+            policies,
+            proxy_protocol: self.proxy_protocol,
+            ..RouteAction::of(Action::Stream(self.shares.clone()))
+        }];
         put(Kind::Fragment, self.id().name, self.claims(), &Body::Fragment(FragmentBody { actions }))
     }
 

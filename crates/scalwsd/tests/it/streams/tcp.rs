@@ -281,3 +281,18 @@ async fn a_stream_falls_back_to_the_cluster_ip_while_members_are_stale() {
     assert_eq!(fixture.metric("service_fallbacks_total"), 2);
     assert_eq!(fixture.metric("upstream_connect_errors_total"), 0, "the handshake was to be raced");
 }
+
+#[tokio::test]
+async fn the_proxy_protocol_header_comes_before_the_clients_data() {
+    let mut fixture = Fixture::new().await;
+    let route = Route { proxy_protocol: Some(config::ProxyProtocol::V2), ..serve(&mut fixture, "a").await };
+    fixture.commit([raw_listener(route.listener, &json!({"publicPort": 25})), route.put()]).await;
+    let mut stream = connect_from(2, route.listener.port).await;
+    stream.write_all(b"hello").await.unwrap();
+    stream.shutdown().await.unwrap();
+    let mut echoed = Vec::new();
+    within(stream.read_to_end(&mut echoed)).await.unwrap();
+    let port = stream.local_addr().unwrap().port().to_be_bytes();
+    let header = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\x7f\0\0\x02\x7f\0\0\x01";
+    assert_eq!(echoed, [&b"a"[..], header, &port, &[0, 25], b"hello."].concat());
+}

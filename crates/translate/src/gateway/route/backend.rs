@@ -9,7 +9,7 @@ use crate::gateway::backend_tls::{self, TlsPolicyView};
 use crate::gateway::grant;
 use crate::gateway::problem::Problem;
 use crate::model::{BackendRef, Finding, SharedResources};
-use crate::objects::{NamespacedName, ObjectId, ObjectKind, ServicePort};
+use crate::objects::{NamespacedName, Namespaces, ObjectId, ObjectKind, ServicePort};
 use crate::references::backend::ServiceInfo;
 use crate::references::pool::{self, PoolOptions};
 
@@ -45,6 +45,8 @@ pub(super) struct Backends<'a> {
     view: &'a dyn TlsPolicyView,
     pub(super) route: &'a ObjectId,
     client_certificate: ClientCertificate,
+    /// The namespaces whose ExternalName Services the fleet allows.
+    external_names: Option<&'a Namespaces>,
     /// The resolved Service ports.
     pub(super) ports: BTreeSet<BackendRef>,
     /// The BackendTLSPolicies of the Services, including those without effect.
@@ -60,12 +62,14 @@ impl<'a> Backends<'a> {
         view: &'a dyn TlsPolicyView,
         route: &'a ObjectId,
         client_certificate: ClientCertificate,
+        external_names: Option<&'a Namespaces>,
     ) -> Backends<'a> {
         let (ports, policies, route_policies) = Default::default();
         Backends {
             view,
             route,
             client_certificate,
+            external_names,
             ports,
             policies,
             route_policies,
@@ -108,7 +112,22 @@ impl<'a> Backends<'a> {
         let info = view.backend(&name).ok_or_else(missing)?;
         let name = info.name.clone();
         let transport = if traffic == Traffic::Udp { Transport::Udp } else { Transport::Tcp };
-        let port = find_port(&name, info, transport, reference.port, field)?;
+        // An external name could point at a Service in another namespace without a grant (CVE-2021-25740). The owner of
+        // the Service chooses it, so that namespace needs the permission.
+        let is_allowed = self.external_names.is_some_and(|allowed| allowed.contains(&name.namespace));
+        if let Some((external, why)) = info.refused_external_name(!is_allowed) {
+            let message = format!("Service {name} has the ExternalName {external:?}, which is not allowed: {why}");
+            return Err(Problem::new("InvalidKind", field, message));
+        } else if info.external.is_some() && traffic == Traffic::Udp {
+            let message =
+                format!("Service {name} has type ExternalName, which UDPRoutes cannot use; give it an EndpointSlice");
+            return Err(Problem::new("InvalidKind", field, message));
+        }
+        let port = match (find_port(&name, info, transport, reference.port, field), reference.port) {
+            // An ExternalName Service does not have to declare ports.
+            (Err(_), Some(port)) if info.external.is_some() => &ServicePort { port, ..ServicePort::default() },
+            (found, _) => found?,
+        };
         self.ports.insert(BackendRef::new(&name, transport, port.port));
         self.findings.extend(info.endpoint_findings(&name, (transport, port.port), || field.to_owned()));
 
@@ -143,12 +162,6 @@ fn find_port<'i>(
     number: Option<u16>,
     field: &str,
 ) -> Result<&'i ServicePort, Problem> {
-    // An external name could point at a Service in another namespace without a grant (CVE-2021-25740).
-    if info.external.is_some() {
-        let message =
-            format!("Service {name} has type ExternalName, which routes cannot use; give it an EndpointSlice");
-        return Err(Problem::new("InvalidKind", field, message));
-    }
     let ports = || info.ports.iter().filter(|port| port.transport() == Some(transport));
     ports().find(|port| Some(port.port) == number).ok_or_else(|| {
         let available: Vec<_> = ports().map(|port| port.port.to_string()).collect();

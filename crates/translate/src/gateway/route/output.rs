@@ -252,8 +252,9 @@ impl<'a> Builder<'a> {
         let inherited = self.policies.of(attachment.fleet.as_ref(), site);
         let key = (attachment.fleet.as_ref(), certificate.flatten(), is_passthrough, inherited);
         self.variants.iter().position(|variant| variant.key == key).unwrap_or_else(|| {
-            let mut backends = Backends::new(view, &self.route.id, key.1.clone());
             let fleet = key.0.and_then(|fleet| view.gateway_fleet(fleet));
+            let external_names = fleet.map(|fleet| &fleet.tenancy.external_names);
+            let mut backends = Backends::new(view, &self.route.id, key.1.clone(), external_names);
             let traffic = match route.kind() {
                 ObjectKind::UdpRoute => Traffic::Udp,
                 _ if is_passthrough => Traffic::Passthrough,

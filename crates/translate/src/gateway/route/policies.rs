@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use config::limits::POLICIES_MAX;
-use config::{Domain, ListenerName};
+use config::{Domain, Level, ListenerName};
 
 use super::{Route, Site};
 use crate::cluster::FleetName;
@@ -16,6 +16,7 @@ use crate::gateway::problem::Problem;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId, ObjectKind, Tenancy};
 use crate::references::ReferenceView;
+use crate::references::forward_settings::ForwardSettings;
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
 use crate::tenancy::port_owner::Decision;
 use crate::tenancy::required_policies;
@@ -29,7 +30,7 @@ pub(crate) trait PolicyView: ReferenceView + OwnerView + GatewayClassView {
 }
 
 /// The policies of the fleet, a listener and its parents, outermost first, or why the route cannot have them.
-pub(super) type Inherited<'a> = Result<Vec<&'a RoutePolicy>, String>;
+pub(super) type Inherited<'a> = Result<Vec<(Level, &'a RoutePolicy)>, String>;
 
 /// Returns the policies that target an object or a section. One more than a route can have is enough to reject it.
 fn attached<'a>(view: &'a dyn PolicyView, target: &ObjectId, section: Option<&str>) -> &'a [Arc<RoutePolicy>] {
@@ -46,7 +47,7 @@ type ListenerKey<'a> = (&'a FleetName, ListenerName, &'a Domain);
 
 impl<'a> ListenerPolicies<'a> {
     pub(super) fn new(view: &'a dyn PolicyView, route: &'a Route) -> ListenerPolicies<'a> {
-        let mut levels: BTreeMap<_, [Vec<&'a RoutePolicy>; 4]> = BTreeMap::new();
+        let mut levels: BTreeMap<_, [Vec<(Level, &'a RoutePolicy)>; 4]> = BTreeMap::new();
         let mut missing = BTreeMap::new();
         for attachment in &route.attachments {
             let gateway = ObjectId::new(ObjectKind::Gateway, attachment.gateway.clone());
@@ -57,24 +58,28 @@ impl<'a> ListenerPolicies<'a> {
                     view.gateway_fleet(fleet).into_iter().flat_map(|fleet| route.required_on(&fleet.tenancy, site))
                 {
                     match view.route_policy(&name) {
-                        Some(policy) => levels.entry(key).or_default()[0].push(policy),
+                        Some(policy) => levels.entry(key).or_default()[0].push((Level::Fleet, policy)),
                         None => drop(missing.insert(key, Err(required_policies::missing(&name)))),
                     }
                 }
                 let parent = &site.listener.parent;
-                let own = [(&gateway, None), (parent, None), (parent, Some(&*site.name))];
-                let own = own.map(|(target, section)| attached(view, target, section));
+                let own = [
+                    (Level::Gateway, attached(view, &gateway, None)),
+                    (Level::ListenerSet, if *parent == gateway { &[] } else { attached(view, parent, None) }),
+                    (Level::Listener, attached(view, parent, Some(&site.name))),
+                ];
                 // Otherwise the route's owner could place a policy first, through a Gateway that has lost the host.
-                if own.iter().any(|policies| !policies.is_empty()) && may_serve(view, fleet, port, site) {
-                    for (level, policies) in levels.entry(key).or_default()[1..].iter_mut().zip(own) {
-                        level.extend(policies.iter().map(Arc::as_ref));
+                if own.iter().any(|(_, policies)| !policies.is_empty()) && may_serve(view, fleet, port, site) {
+                    for (list, (level, policies)) in levels.entry(key).or_default()[1..].iter_mut().zip(own) {
+                        list.extend(policies.iter().map(|policy| (level, &**policy)));
                     }
                 }
             }
         }
         let lists = levels.into_iter().map(|(key, levels)| (key, unique(levels.into_iter().flatten())));
         let lists: BTreeMap<_, _> = lists.collect();
-        let names = lists.values().map(|list| list.iter().map(|policy| &policy.key).collect::<Vec<_>>());
+        let names =
+            lists.values().map(|list| list.iter().map(|(level, policy)| (level, &policy.key)).collect::<Vec<_>>());
         if names.collect::<BTreeSet<_>>().len() > LISTS_MAX {
             let why = format!("the route's listeners have more than {LISTS_MAX} different sets of policies; split it");
             missing.extend(lists.keys().map(|key| (*key, Err(why.clone()))));
@@ -96,10 +101,19 @@ fn may_serve(view: &dyn PolicyView, fleet: &FleetName, port: ListenerName, site:
     })
 }
 
-/// Keeps the first occurrence of each policy.
-fn unique<'a>(policies: impl Iterator<Item = &'a RoutePolicy>) -> Vec<&'a RoutePolicy> {
-    let mut seen = BTreeSet::new();
-    policies.filter(|policy| seen.insert(policy.key.clone())).take(POLICIES_MAX + 1).collect()
+/// Keeps the first position of each policy, and its most specific level.
+fn unique<'a>(policies: impl Iterator<Item = (Level, &'a RoutePolicy)>) -> Vec<(Level, &'a RoutePolicy)> {
+    let mut unique: Vec<(Level, &RoutePolicy)> = Vec::new();
+    for (level, policy) in policies {
+        match unique.iter_mut().find(|(_, earlier)| earlier.key == policy.key) {
+            Some((earlier, _)) => *earlier = level,
+            None => unique.push((level, policy)),
+        }
+        if unique.len() > POLICIES_MAX {
+            break;
+        }
+    }
+    unique
 }
 
 /// What the policies of a rule depend on, apart from the rule.
@@ -108,7 +122,7 @@ pub(super) struct PolicyContext<'a> {
     pub(super) view: &'a dyn PolicyView,
     pub(super) route: &'a ObjectId,
     pub(super) fleet: Option<&'a GatewayFleet>,
-    pub(super) inherited: Result<&'a [&'a RoutePolicy], &'a str>,
+    pub(super) inherited: Result<&'a [(Level, &'a RoutePolicy)], &'a str>,
 }
 
 /// A valid policy of a rule.
@@ -117,8 +131,19 @@ pub(super) struct BoundPolicy<'a> {
     pub(super) compiled: Arc<Compiled>,
     /// Whether the fleet, the listener or one of its parents has it.
     pub(super) is_inherited: bool,
-    /// Whether the route or the rule has it. `noAuthPaths` then does not apply.
-    pub(super) is_own: bool,
+    /// The most specific level that has it.
+    pub(super) level: Level,
+}
+
+impl BoundPolicy<'_> {
+    /// Returns whether the route or the rule has it. `noAuthPaths` then does not apply.
+    pub(super) fn is_own(&self) -> bool {
+        self.level >= Level::Route
+    }
+
+    pub(super) fn forwarding(&self) -> (Level, &ForwardSettings) {
+        (self.level, &self.compiled.forwarding)
+    }
 }
 
 impl<'a> PolicyContext<'a> {
@@ -132,26 +157,27 @@ impl<'a> PolicyContext<'a> {
     ) -> Result<Vec<BoundPolicy<'a>>, Problem> {
         let invalid = |field: &str, why: String| Problem::new("PolicyInvalid", field, why);
         let inherited = self.inherited.map_err(|why| invalid(field, why.to_owned()))?;
-        let mut all: Vec<(&str, &'a RoutePolicy, bool)> = inherited.iter().map(|it| (field, *it, true)).collect();
+        let mut all: Vec<_> = inherited.iter().map(|(level, policy)| (field, *policy, *level)).collect();
         let of_rule = rule_name.map_or(&[][..], |name| attached(self.view, self.route, Some(name)));
-        all.extend(attached(self.view, self.route, None).iter().chain(of_rule).map(|it| (field, &**it, false)));
+        all.extend(attached(self.view, self.route, None).iter().map(|policy| (field, &**policy, Level::Route)));
+        all.extend(of_rule.iter().map(|policy| (field, &**policy, Level::Rule)));
         for (field, key) in references {
             let why = || format!("RoutePolicy {key} does not exist; create it");
             let policy = self.view.route_policy(key).ok_or_else(|| Problem::new("PolicyNotFound", field, why()))?;
-            all.push((field, policy, false));
+            all.push((field, policy, Level::Filter));
         }
         let no_fleet = Tenancy::default();
         let mut bound: Vec<BoundPolicy<'a>> = Vec::new();
-        for (field, policy, is_inherited) in all {
+        for (field, policy, level) in all {
             if let Some(earlier) = bound.iter_mut().find(|earlier| *earlier.key == policy.key) {
-                earlier.is_own = true;
+                earlier.level = level;
                 continue;
             } else if bound.len() == POLICIES_MAX {
                 return Err(invalid(field, format!("more than {POLICIES_MAX} policies apply; remove some")));
             }
             let tenancy = self.fleet.map_or(&no_fleet, |fleet| &fleet.tenancy);
             let compiled = policy.bind(&self.route.key().namespace, tenancy).map_err(|why| invalid(field, why))?;
-            bound.push(BoundPolicy { key: &policy.key, compiled, is_inherited, is_own: !is_inherited });
+            bound.push(BoundPolicy { key: &policy.key, compiled, is_inherited: level < Level::Route, level });
         }
         Ok(bound)
     }

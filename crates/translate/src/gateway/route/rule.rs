@@ -2,25 +2,27 @@
 
 use config::limits::RETRIES_MAX;
 use config::{
-    Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, PathMatch, Redirect, Retry, RouteAction, Share,
-    ShareChanges, Timeouts, Transport,
+    Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, PathMatch, Redirect, Retry, RouteAction,
+    Setting, Share, ShareChanges, Timeouts, Transport,
 };
 use gateway_types::SessionPersistence;
 
 use super::backend::{Backends, Traffic};
 use super::filters::{self, Filters, Scope};
 use super::matches::RouteMatches;
-use super::policies::PolicyContext;
+use super::policies::{BoundPolicy, PolicyContext};
 use super::spec::{RouteSpec, RuleSpec};
 use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons, shorten};
-use crate::references::forward_settings::ForwardSettings;
+use crate::objects::json_len;
+use crate::references::forward_settings::OwnSettings;
 use crate::references::policy_chain::PolicyChain;
 use crate::references::pool::usual_port;
 
-/// The largest request body that is kept for a retry.
-const REPLAY_BYTES: u32 = 64 << 10;
+/// The limit for what RoutePolicies add to each match. The budget is charged before they are known, so only this keeps
+/// a match within a small multiple of its cost.
+const POLICY_BYTES_MAX: usize = 3 << 10;
 
 /// The rules of a route, for one fleet, one client certificate and one list of inherited policies.
 #[derive(Default)]
@@ -96,7 +98,6 @@ impl Builder<'_, '_> {
         let bound = bound.map_err(|problem| self.backends.unresolvable(problem))?;
         self.backends.route_policies.extend(bound.iter().map(|policy| policy.key.clone()));
         let mut forward = forward?;
-        ForwardSettings::apply(&Vec::from_iter(bound.iter().map(|policy| &policy.compiled.forwarding)), &mut forward);
         let rewrites_path =
             changes.path.is_some() || forward.options.share_changes.iter().any(|one| one.path.is_some());
         forward.path = changes.path;
@@ -112,7 +113,7 @@ impl Builder<'_, '_> {
             None => Action::Respond(self.failure),
         };
         // The rules of its own policy may respond to every request.
-        let has_own_rules = bound.iter().any(|policy| policy.is_own && policy.compiled.has_rules);
+        let has_own_rules = bound.iter().any(|policy| policy.is_own() && policy.compiled.has_rules);
         if matches!(action, Action::Respond(_)) && !has_weight && !has_own_rules {
             let message = format!("no backend has a weight above 0, so the rule returns {}", self.failure);
             self.backends.findings.push(Finding::warning(
@@ -125,7 +126,12 @@ impl Builder<'_, '_> {
             self.shared = SharedResources::default();
         }
         let recording = fleet.map(|fleet| fleet.recording.clone()).unwrap_or_default();
-        let base = RouteAction { response_headers: changes.response_headers, recording, ..RouteAction::of(action) };
+        let mut base = RouteAction { response_headers: changes.response_headers, recording, ..RouteAction::of(action) };
+        own_settings(spec).apply(bound.iter().map(BoundPolicy::forwarding), &mut base);
+        if policy_bytes(&bound, &base) > POLICY_BYTES_MAX {
+            let why = "the names and settings of the rule's RoutePolicies exceed 3 KiB; use fewer, or shorter names";
+            return Err(self.backends.unresolvable(Problem::new("PolicyInvalid", self.field, why)));
+        }
 
         let namespace = self.route.0.metadata.namespace();
         let replaces_auth =
@@ -140,7 +146,7 @@ impl Builder<'_, '_> {
             };
             for policy in &bound {
                 if policy.is_inherited {
-                    chain.push_outer(&policy.compiled, is_exempt && !policy.is_own);
+                    chain.push_outer(&policy.compiled, is_exempt && !policy.is_own());
                 } else {
                     chain.inner.extend(policy.compiled.resource(false));
                 }
@@ -181,14 +187,8 @@ impl Builder<'_, '_> {
         if let Some(retry) = spec.retry {
             let attempts = retry.attempts.unwrap_or(1).max(0);
             forward.retries = u8::try_from(attempts).unwrap_or(RETRIES_MAX).min(RETRIES_MAX);
-            forward.options.retry = Retry {
-                on_status: retry.codes.clone(),
-                non_idempotent: true,
-                same_member: true,
-                backoff_ms: self.duration("retry.backoff", retry.backoff.as_deref())?.unwrap_or(25),
-                replay_bytes: REPLAY_BYTES,
-                ..Retry::default()
-            };
+            let backoff_ms = self.duration("retry.backoff", retry.backoff.as_deref())?;
+            forward.options.retry = Retry::with_backoff(retry.codes.clone(), backoff_ms, true);
         }
         if let Some(session) = spec.session {
             forward.options.balancing = Balancing::Cookie(Box::new(self.affinity(session)?));
@@ -248,6 +248,31 @@ impl Builder<'_, '_> {
         });
         parsed.transpose()
     }
+}
+
+/// Returns about what `policies` add to an action, as JSON.
+fn policy_bytes(policies: &[BoundPolicy<'_>], route: &RouteAction) -> usize {
+    let resources = policies.iter().filter_map(|policy| policy.compiled.resource(false));
+    let names: usize = resources.map(|resource| json_len(&resource.name)).sum();
+    match &route.action {
+        Action::Forward(forward) if !route.sources.is_empty() => {
+            names + json_len(&(&route.sources, &forward.options.compression, &forward.options.balancing))
+        }
+        _ => names,
+    }
+}
+
+fn own_settings(spec: &RuleSpec<'_>) -> OwnSettings {
+    let has_request = spec.timeouts.is_some_and(|timeouts| timeouts.request.is_some());
+    let has_backend_request = spec.timeouts.is_some_and(|timeouts| timeouts.backend_request.is_some());
+    let settings = [
+        (Setting::IdleTimeout, has_request || has_backend_request),
+        (Setting::RequestTimeout, has_request),
+        (Setting::BackendRequestTimeout, has_backend_request),
+        (Setting::Retry, spec.retry.is_some()),
+        (Setting::LoadBalancing, spec.session.is_some()),
+    ];
+    OwnSettings::new(None, &settings)
 }
 
 /// Under `scalwsctl up`, ports 80 and 443 stand for other ports in a redirect too.

@@ -4,13 +4,14 @@ use config::{Action, Match, OrderKey, RouteAction, Share};
 use gateway_types::StreamRule;
 
 use super::backend::{Backends, Traffic};
-use super::policies::PolicyContext;
+use super::policies::{BoundPolicy, PolicyContext};
 use super::rule::Rules;
 use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons};
 use crate::objects::GatewayObject;
-use crate::references::policy::Policy;
+use crate::references::forward_settings::OwnSettings;
 use crate::references::policy_chain::PolicyChain;
+use crate::references::route_policy::Compiled;
 
 /// Builds the first rule. If it is invalid, the route keeps its match and refuses all traffic.
 pub(super) fn build(
@@ -35,16 +36,21 @@ pub(super) fn build(
         }
     });
     let mut action = RouteAction::of(Action::Stream(shares.collect()));
-    let attached = route_policies(backends, context, field, specs.first().and_then(|rule| rule.name.as_deref()));
+    let attached =
+        route_policies(backends, context, traffic, field, specs.first().and_then(|rule| rule.name.as_deref()));
     // The route is rejected unless its namespace may opt out of `globalAuth`.
     let chain = PolicyChain {
         fleet: context.fleet.map(|fleet| &fleet.policies),
         skips_global_auth: true,
         is_stream: true,
-        outer: attached.iter().flatten().collect(),
+        outer: attached.iter().flatten().filter_map(|policy| policy.compiled.resource(false)).collect(),
         ..PolicyChain::default()
     };
     action.policies = chain.finish(&mut shared);
+    // The PROXY protocol is not sent with datagrams.
+    if traffic != Traffic::Udp {
+        OwnSettings::default().apply(attached.iter().flatten().map(BoundPolicy::forwarding), &mut action);
+    }
     let mut dropped = Vec::new();
     let invalid = config::check_route(&only.path, &action).err().map(|why| Problem::unsupported(field, why));
     let invalid = attached.err().map(|problem| backends.unresolvable(problem)).or(invalid);
@@ -66,12 +72,13 @@ pub(super) fn build(
 }
 
 /// Returns the RoutePolicies of the rule at `field`. Fails if one of them could not be enforced on a stream.
-fn route_policies(
+fn route_policies<'a>(
     backends: &mut Backends<'_>,
-    context: PolicyContext<'_>,
+    context: PolicyContext<'a>,
+    traffic: Traffic,
     field: &str,
     rule_name: Option<&str>,
-) -> Result<Vec<Policy>, Problem> {
+) -> Result<Vec<BoundPolicy<'a>>, Problem> {
     let bound = context.bind(field, rule_name, &[])?;
     backends.route_policies.extend(bound.iter().map(|policy| policy.key.clone()));
     if let Some(policy) = bound.iter().find(|policy| policy.compiled.requires_http()) {
@@ -82,9 +89,16 @@ fn route_policies(
         );
         return Err(Problem::new("PolicyInvalid", field, message));
     }
-    for policy in bound.iter().filter(|policy| policy.compiled.has_http_settings) {
-        let message = format!("only the address lists of RoutePolicy {} apply to this kind of route", policy.key);
+    for policy in &bound {
+        let Compiled { has_http_settings, forwarding, .. } = &*policy.compiled;
+        let has_values = !forwarding.values.is_empty();
+        let applied = match (traffic, has_http_settings, has_values) {
+            (Traffic::Udp, _, true) | (_, true, false) => "the address lists",
+            (_, true, true) => "the address lists and backendProxyProtocol",
+            (_, false, _) => continue,
+        };
+        let message = format!("only {applied} of RoutePolicy {} apply to this kind of route", policy.key);
         backends.findings.push(Finding::note(reasons::FIELD_IGNORED, field, message));
     }
-    Ok(bound.iter().filter_map(|policy| policy.compiled.resource(false)).cloned().collect())
+    Ok(bound)
 }

@@ -28,6 +28,8 @@ pub(crate) struct Access {
     pub(crate) cors: Option<Cors>,
     /// The RoutePolicies, in order and without duplicates.
     pub(crate) policies: Vec<NamespacedName>,
+    /// Those of `policies` that the fleet requires and the Ingress does not name.
+    pub(crate) policies_of_fleet: Vec<NamespacedName>,
 }
 
 /// Basic authentication (RFC 7617).
@@ -98,6 +100,7 @@ impl Access {
             limits: limits(reader),
             cors: cors(reader),
             policies: reader.policies(),
+            policies_of_fleet: Vec::new(),
         }
     }
 
@@ -291,7 +294,14 @@ fn limits(reader: &mut Reader<'_>) -> Option<Limits> {
     let concurrent = reader.take(&a::LIMIT_CONNECTIONS).filter(|most| *most > 0);
     let exempt = either(reader, &a::LIMIT_ALLOWLIST, &a::LIMIT_WHITELIST).unwrap_or_default();
     let any = !rates.is_empty() || concurrent.is_some();
-    any.then_some(Limits { rates, concurrent, exempt, status: reader.settings.ingress.limit_status_code })
+    any.then_some(Limits {
+        rates,
+        concurrent,
+        exempt,
+        status: reader.settings.ingress.limit_status_code,
+        key: None,
+        per_route: false,
+    })
 }
 
 fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
@@ -308,10 +318,16 @@ fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
         gateway_api: false,
         // The defaults of these two are the most permissive values, so a typo must not select them.
         credentials: reader.take(&a::CORS_ALLOW_CREDENTIALS).unwrap_or(!reader.has(&a::CORS_ALLOW_CREDENTIALS)),
-        origins: if reader.has(&a::CORS_ALLOW_ORIGIN) {
-            reader.take(&a::CORS_ALLOW_ORIGIN)?
-        } else {
-            vec!["*".to_owned()]
-        },
+        origins: if reader.has(&a::CORS_ALLOW_ORIGIN) { origins(reader)? } else { vec!["*".to_owned()] },
+    })
+}
+
+/// Returns the valid origins, if there are any. A `*` in an invalid list may be part of a typo, so it is skipped too.
+fn origins(reader: &mut Reader<'_>) -> Option<Vec<String>> {
+    /// Bounds a list that is invalid because of its size.
+    const KEPT_MAX: usize = 128;
+    reader.take(&a::CORS_ALLOW_ORIGIN).or_else(|| {
+        let valid = reader.valid_entries(&a::CORS_ALLOW_ORIGIN).into_iter().filter(|origin| origin != "*");
+        Some(Vec::from_iter(valid.take(KEPT_MAX))).filter(|origins| !origins.is_empty())
     })
 }

@@ -61,6 +61,7 @@ fn cells(entry: &Entry) -> [String; 7] {
     let (on_invalid, label) = match entry.treatment {
         Treatment::Supported(OnInvalid::Default) => ("default", ""),
         Treatment::Supported(OnInvalid::Off) => ("off", ""),
+        Treatment::Supported(OnInvalid::Skip) => ("entry skipped", ""),
         Treatment::Supported(OnInvalid::Refuse) => ("refused", ""),
         Treatment::Supported(OnInvalid::Guard) => ("rejected, even if empty", ""),
         Treatment::Harmless => ("", "**Not needed**: "),

@@ -14,7 +14,7 @@ fn parse<G: Grammar>(text: &str) -> Result<G::Value, String> {
 
 fn without_groups(template: &Template) -> Result<(), String> {
     if template.0.iter().any(|piece| matches!(piece, Piece::Group(_))) {
-        Err("$1 to $9 are not available in a policy; remove them".to_owned())
+        Err("$1 to $9 are not available here; remove them".to_owned())
     } else {
         Ok(())
     }

@@ -50,6 +50,11 @@ impl<'a> Reader<'a> {
         self.text(&annotation.entry).is_some()
     }
 
+    /// Returns whether an annotation is set and valid, without reporting it.
+    pub(super) fn is_valid<G: Grammar>(&self, annotation: &Annotation<G>) -> bool {
+        self.text(&annotation.entry).is_some_and(|text| G::read(text).is_ok())
+    }
+
     /// Returns the raw value. An empty value counts as absent, unless that would turn off access control.
     fn text(&self, entry: &Entry) -> Option<&'a str> {
         let guards = matches!(entry.treatment, Treatment::Supported(OnInvalid::Guard));
@@ -71,6 +76,9 @@ impl<'a> Reader<'a> {
             }
             Treatment::Supported(OnInvalid::Off) => {
                 self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; the feature is disabled"))
+            }
+            Treatment::Supported(OnInvalid::Skip) => {
+                self.warn(reasons::ANNOTATION_INVALID, entry.name, &format!("{why}; only valid entries apply"))
             }
             _ => self.refuse_name(entry.name, why),
         }

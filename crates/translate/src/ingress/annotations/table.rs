@@ -51,6 +51,8 @@ pub enum OnInvalid {
     Default,
     /// The feature is turned off, with a warning.
     Off,
+    /// The invalid entries of the list are skipped, with a warning. Without a valid one, the feature is turned off.
+    Skip,
     /// The Ingress is rejected, because the value affects access control or routing.
     Refuse,
     /// Like `Refuse`, and an empty value is invalid too.
@@ -392,9 +394,9 @@ table! {
             meaning: "handles preflight requests and adds CORS headers to every response", default: "false",
             difference: "only an OPTIONS request with an allowed Origin and Access-Control-Request-Method skips \
                  authentication";
-        CORS_ALLOW_ORIGIN = "cors-allow-origin": Origins, Off,
+        CORS_ALLOW_ORIGIN = "cors-allow-origin": Origins, Skip,
             meaning: "the allowed origins", default: "*", needs: "enable-cors",
-            difference: "an invalid value disables CORS, whereas ingress-nginx allows all origins";
+            difference: "a list without a valid entry disables CORS, whereas ingress-nginx allows all origins";
         CORS_ALLOW_METHODS = "cors-allow-methods": Tokens, Default,
             meaning: "`Access-Control-Allow-Methods`", default: "GET, PUT, POST, DELETE, PATCH, OPTIONS",
             needs: "enable-cors";

@@ -2,7 +2,7 @@
 
 use config::limits::{RESPONSE_HEAD_BYTES_MAX, RETRIES_MAX};
 use config::{
-    Affinity, BODY_BYTES_DEFAULT, Balancing, ForwardOptions, Replace, Retry, Template, Timeouts, TlsVersions,
+    Affinity, BODY_BYTES_DEFAULT, Balancing, ForwardOptions, Replace, Retry, Setting, Template, Timeouts, TlsVersions,
     UpstreamProtocol,
 };
 
@@ -12,7 +12,7 @@ use super::reader::Reader;
 use super::table as a;
 use super::variables::HostTemplate;
 use crate::objects::NamespacedName;
-use crate::references::forward_settings::ForwardSettings;
+use crate::references::forward_settings::OwnSettings;
 use crate::references::pool::Server;
 
 /// The size of the response head that every route accepts.
@@ -32,7 +32,7 @@ pub(crate) struct Upstream {
     /// Lacks what depends on a path or pool. An empty cookie path means the path of the route.
     pub(crate) options: ForwardOptions,
     /// The annotations that a RoutePolicy can set too, without the fleet's defaults.
-    pub(crate) own_settings: ForwardSettings,
+    pub(crate) own_settings: OwnSettings,
     pub(crate) mirror: Option<Mirror>,
     /// The Service for error pages, and for requests while the backend has no endpoint.
     pub(crate) default_backend: Option<NamespacedName>,
@@ -74,7 +74,7 @@ impl Upstream {
             has_tls || auth_server.chain(mirror.iter().map(|mirror| &mirror.server)).any(|server| server.https);
         // 0 selects the maximum.
         let tries = reader.take(&a::PROXY_NEXT_UPSTREAM_TRIES).unwrap_or(defaults.proxy_next_upstream_tries);
-        let own_settings = ForwardSettings { body_bytes: reader.take(&a::PROXY_BODY_SIZE) };
+        let own_settings = own_settings(reader);
         Upstream {
             protocol,
             tls: has_tls.then(|| tls(reader)),
@@ -102,6 +102,22 @@ impl Upstream {
     pub(crate) fn error_services(&self) -> impl Iterator<Item = NamespacedName> {
         self.default_backend.iter().chain(self.fleet_backend.iter().map(|(name, _)| name)).cloned()
     }
+}
+
+fn own_settings(reader: &mut Reader<'_>) -> OwnSettings {
+    let has_retry = reader.is_valid(&a::PROXY_NEXT_UPSTREAM)
+        || reader.is_valid(&a::PROXY_NEXT_UPSTREAM_TRIES)
+        || reader.is_valid(&a::PROXY_NEXT_UPSTREAM_TIMEOUT);
+    let has_balancing =
+        reader.is_valid(&a::LOAD_BALANCE) || reader.is_valid(&a::AFFINITY) || reader.is_valid(&a::UPSTREAM_HASH_BY);
+    let settings = [
+        (Setting::ConnectTimeout, reader.is_valid(&a::PROXY_CONNECT_TIMEOUT)),
+        (Setting::IdleTimeout, reader.is_valid(&a::PROXY_READ_TIMEOUT)),
+        (Setting::SendTimeout, reader.is_valid(&a::PROXY_SEND_TIMEOUT)),
+        (Setting::Retry, has_retry),
+        (Setting::LoadBalancing, has_balancing),
+    ];
+    OwnSettings::new(reader.take(&a::PROXY_BODY_SIZE), &settings)
 }
 
 fn tls(reader: &mut Reader<'_>) -> UpstreamTls {

@@ -1,6 +1,6 @@
 //! Values with nginx variables are parsed into typed templates; only a fixed list of variables is accepted.
 
-use config::{Piece, Replace, Template, UrlTemplate, text};
+use config::{CertificateField, Piece, Replace, Template, UrlTemplate, text};
 
 use super::grammar::{Class, Grammar, Invalid, Read, classes, host_name, line, only};
 use crate::references::pool::{self, Server};
@@ -15,7 +15,8 @@ const HOST_BYTES_MAX: usize = 300;
 pub(super) const VARIABLES: &str = "`$1` to `$9`, `$scheme`, `$pass_access_scheme`, `$host`, `$http_host`, \
      `$best_http_host`, \
     `$server_name` (as `$host`), `$request_method`, `$request_uri`, `$escaped_request_uri`, `$uri`, `$is_args`, `$args`, `$query_string`, `$remote_addr`, \
-    `$binary_remote_addr`, `$http_NAME`, `$cookie_NAME` and `$arg_NAME`";
+    `$binary_remote_addr`, `$http_NAME`, `$cookie_NAME`, `$arg_NAME`, and the \
+    [`$ssl_client_*` variables](route-policy.md#client-certificates)";
 
 classes! {
     Url("URL", "an http(s) URL or a path, with variables", "https://example.com/new$request_uri") -> UrlTemplate = url;
@@ -92,6 +93,14 @@ fn variable(name: &str) -> Option<Vec<Piece>> {
         "is_args" => Piece::IfQuery("?".to_owned()),
         "args" | "query_string" => Piece::Query,
         "remote_addr" | "binary_remote_addr" => Piece::ClientAddress,
+        "ssl_client_verify" => Piece::Certificate(CertificateField::Verify),
+        "ssl_client_escaped_cert" => Piece::Certificate(CertificateField::Pem),
+        "ssl_client_s_dn" => Piece::Certificate(CertificateField::Subject),
+        "ssl_client_i_dn" => Piece::Certificate(CertificateField::Issuer),
+        "ssl_client_serial" => Piece::Certificate(CertificateField::Serial),
+        "ssl_client_fingerprint" => Piece::Certificate(CertificateField::Fingerprint),
+        "ssl_client_san_dns" => Piece::Certificate(CertificateField::DnsNames),
+        "ssl_client_san_uri" => Piece::Certificate(CertificateField::Uris),
         _ => match name.split_once('_').filter(|(_, rest)| (1..=128).contains(&rest.len())) {
             Some(("http", header)) => Piece::Header(header.to_ascii_lowercase().replace('_', "-")),
             Some(("cookie", cookie)) => Piece::Cookie(cookie.to_owned()),

@@ -34,7 +34,9 @@ impl Builder<'_> {
             self.report(Finding::warning(reasons::TOO_LARGE, "spec.rules", message));
             return RouteAction::of(Action::Respond(503));
         }
-        let action = RouteAction { action: self.action(site, route, wins), ..self.base_action(route, site.host) };
+        let mut action = RouteAction { action: self.action(site, route, wins), ..self.base_action(route, site.host) };
+        let policies = self.resolved.route_policies.iter().map(|(level, policy)| (*level, &policy.forwarding));
+        self.parsed.annotations.upstream.own_settings.apply(policies, &mut action);
         self.budget.routes += 1;
         if self.budget.routes > UNMEASURED {
             self.budget.bytes += serde_json::to_vec(&action).map_or(0, |bytes| bytes.len());

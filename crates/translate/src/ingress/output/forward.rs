@@ -11,7 +11,6 @@ use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
 use crate::model::{Finding, reasons, shorten};
 use crate::references::backend::Target;
-use crate::references::forward_settings::ForwardSettings;
 use crate::references::pool::{self, PoolOptions};
 
 impl<'a> Builder<'a> {
@@ -37,8 +36,6 @@ impl<'a> Builder<'a> {
         forward.timeouts = upstream.timeouts.clone();
         forward.retries = upstream.retries;
         *forward.options = upstream.options.clone();
-        let of_policies = self.resolved.route_policies.iter().map(|policy| &policy.forwarding);
-        ForwardSettings::apply(&Vec::from_iter(of_policies.chain([&upstream.own_settings])), &mut forward);
         forward.options.error_pages = error_pages;
         forward.options.canary = canary;
         forward.options.mirrors.extend(self.mirror(names));

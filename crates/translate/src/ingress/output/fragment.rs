@@ -140,14 +140,16 @@ impl Builder<'_> {
         (matches, false)
     }
 
-    /// Reports a literal path that looks like a regex. In regex mode ingress-nginx treats it as one, so if it is
-    /// protected, this returns a match for a 503 that keeps its requests from reaching a wider path.
+    /// Reports a literal path that looks like a regex. In regex mode ingress-nginx treats it as one, so this
+    /// returns a match for a 503 that keeps its requests from reaching a wider path. Even a path without access control
+    /// may exist to keep requests away from another backend.
     fn report_regex_lookalike(&mut self, route: &Route, at: RankContext<'_>) -> Option<Match> {
         if route.expression.is_some() || route.merged || !regex::looks_like_regex(route.written()) {
             return None;
         }
         let protected = self.parsed.annotations.access.restricts_clients() || self.rejections().next().is_some();
-        let blocked = protected && at.regex_mode;
+        // The unprotected paths of a non-owner reserve nothing on the host.
+        let blocked = at.regex_mode && (protected || !at.non_owner);
         let message = format!(
             "{:?} is matched literally{}; set the annotation use-regex to \"true\" if it is a regular expression, or \
              use a plain prefix",

@@ -24,7 +24,7 @@ enum Tier {
 
 /// In regex mode, the order among matches with the same path; the greatest is tried first.
 enum TieBreak {
-    /// What a protected literal path would match as a regex.
+    /// What a literal path would match as a regex.
     Lookalike,
     /// The additional requests that an exact path matches in regex mode.
     Widened,

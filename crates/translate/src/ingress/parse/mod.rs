@@ -165,16 +165,19 @@ impl Parsed {
     /// Makes the policies that the fleet requires for any host the first ones of the whole Ingress.
     fn add_required_policies(&mut self, tenancy: &Tenancy) {
         let hosts = self.domains.iter().filter(|(_, claim)| !claim.weak);
-        let required: BTreeSet<_> =
+        let mut selected: BTreeSet<_> =
             hosts.flat_map(|(host, _)| required_policies::of_host(tenancy, host, true)).collect();
+        // In the order of the fleet's list, as for a route.
+        let required: Vec<_> = required_policies::all(tenancy).filter(|policy| selected.remove(policy)).collect();
         if required.is_empty() {
             return;
         }
         let notes = required.iter().map(required_policies::applied);
         self.findings.extend(notes.map(|message| Finding::note(reasons::POLICY_REQUIRED, "spec", message)));
-        let policies = &mut Arc::make_mut(&mut self.annotations).access.policies;
-        policies.retain(|policy| !required.contains(policy));
-        policies.splice(..0, required);
+        let access = &mut Arc::make_mut(&mut self.annotations).access;
+        access.policies_of_fleet = required.iter().filter(|it| !access.policies.contains(it)).cloned().collect();
+        access.policies.retain(|policy| !required.contains(policy));
+        access.policies.splice(..0, required);
     }
 
     /// Returns the Services that may receive requests.

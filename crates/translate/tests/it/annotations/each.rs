@@ -91,12 +91,17 @@ fn an_invalid_value_is_reported_once_and_handled_as_documented() {
 }
 
 #[test]
-fn a_bad_origin_switches_cors_off_and_does_not_open_it() {
+fn a_bad_origin_allows_nothing_and_leaves_the_valid_ones() {
     let mut fixture = Fixture::permissive();
     let entry = translate::annotations::entry("cors-allow-origin").unwrap();
     let plain = fixture.with(&Annotations::new());
-    for value in almost(entry) {
-        assert_eq!(fixture.with(&set(entry, value)).config, plain.config, "{value}");
+    let valid = fixture.with(&set(entry, "https://a.test"));
+    for value in almost(entry).iter().chain(&["https:// *", "*, b"]) {
+        let alone = if value.starts_with("https://a.test,") { &valid } else { &plain };
+        assert_eq!(fixture.with(&set(entry, value)).config, alone.config, "{value}");
+        if !value.starts_with("https://a.test,") {
+            assert_eq!(fixture.with(&set(entry, &format!("{value}, https://a.test"))).config, valid.config, "{value}");
+        }
     }
 }
 

@@ -182,7 +182,12 @@ impl Proxy {
         let access = |fragment: &Fragment<Routes>, claim: usize| {
             let route = &fragment.payload().actions.as_ref()?[claim];
             let rules = route.policies.iter().filter_map(|name| AccessRules::of(name, self.policies.get(name)?));
-            Some(Access { to_https: route.to_https.is_some(), tls_only: route.tls_only, rules: rules.collect() })
+            Some(Access {
+                to_https: route.to_https.is_some(),
+                tls_only: route.tls_only,
+                rules: rules.collect(),
+                ..Access::default()
+            })
         };
         let found = table.route_by_access("GET", path, &http::HeaderMap::new(), None, &Default::default(), access)?;
         Ok(found.map(|found| {

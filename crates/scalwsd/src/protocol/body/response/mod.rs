@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, Response};
+use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body, Frame, SizeHint};
 use tokio::time::{Instant, Sleep};
@@ -47,6 +48,8 @@ pub enum ResponseBody {
     ReadAhead(Box<ReadAhead>),
     /// Another body with a content coding applied.
     Compressed(Box<Compressed>),
+    /// Another body, converted to gRPC-Web. Its length is unknown.
+    Converted(UnsyncBoxBody<Bytes, BodyError>),
     /// The tunnel that takes over the client connection after a 101 response.
     Upgrade(Box<dyn FnOnce(Connection) -> BoxFuture<'static, ()> + Send>),
 }
@@ -195,6 +198,7 @@ impl Body for ResponseBody {
             ResponseBody::Upstream(body) => body.poll_next(cx),
             ResponseBody::ReadAhead(body) => body.poll_next(cx),
             ResponseBody::Compressed(body) => body.poll_next(cx),
+            ResponseBody::Converted(body) => Pin::new(body).poll_frame(cx),
             ResponseBody::Upgrade(_) => Poll::Ready(None),
         }
     }
@@ -205,6 +209,7 @@ impl Body for ResponseBody {
             ResponseBody::Upstream(body) => body.incoming.is_end_stream(),
             ResponseBody::ReadAhead(body) => body.is_finished(),
             ResponseBody::Compressed(body) => body.is_finished(),
+            ResponseBody::Converted(body) => body.is_end_stream(),
             ResponseBody::Upgrade(_) => true,
         }
     }
@@ -214,7 +219,7 @@ impl Body for ResponseBody {
             ResponseBody::Fixed(text) => SizeHint::with_exact(text.as_ref().map_or(0, |t| t.len() as u64)),
             ResponseBody::Upstream(body) => body.incoming.size_hint(),
             ResponseBody::ReadAhead(body) => body.left().map_or_else(SizeHint::new, SizeHint::with_exact),
-            ResponseBody::Compressed(_) => SizeHint::new(),
+            ResponseBody::Compressed(_) | ResponseBody::Converted(_) => SizeHint::new(),
             ResponseBody::Upgrade(_) => SizeHint::with_exact(0),
         }
     }

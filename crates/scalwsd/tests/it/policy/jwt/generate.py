@@ -63,6 +63,13 @@ tokens = {
             groups=["a", "b,admin", "c"], level=3, verified=True, address={"a": 1}, note="a\r\nX-Admin: 1", role="admin "
         ),
     },
+    "other": {
+        "reader": token(realm_access={"roles": ["reader"]}, scope="read list", **{"kubernetes.io": {"namespace": "shop"}}),
+        "writer": token(sub="bob", realm_access={"roles": ["reader", "writer"]}, scope="write", verified=True),
+        "second issuer": token("next", iss="https://two.example", aud="two"),
+        "second issuer, first audience": token("next", iss="https://two.example"),
+        "second issuer, first key": token(iss="https://two.example", aud="two"),
+    },
     "invalid": {
         "next key": token("next"),
         "another key with a known kid": token("next", header={"kid": "ed"}),

@@ -249,3 +249,108 @@ async fn a_key_set_in_a_file_is_limited_in_bytes() {
         assert_eq!(guarded.get(&[&valid("EdDSA")]).await.status, status, "{bytes}");
     }
 }
+
+fn other(name: &str) -> String {
+    bearer(&TOKENS["other"][name])
+}
+
+/// Returns the settings for two issuers, with `more` added.
+fn two_issuers(guarded: &Guarded, more: Value) -> Value {
+    let mut jwt = guarded.jwt_with_file(&key_set(&["ed"]));
+    let keys = json!({"file": guarded.fixture.write_key(&key_set(&["next"]))});
+    jwt["additionalIssuers"] = json!([{"issuer": "https://two.example", "audiences": ["two"], "keys": keys}]);
+    jwt.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    jwt
+}
+
+#[tokio::test]
+async fn each_issuer_has_its_own_keys_and_audiences() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(json!({"jwt": two_issuers(&guarded, json!({}))})).await;
+    for token in [valid("EdDSA"), other("second issuer")] {
+        assert_eq!(guarded.get(&[&token]).await.upstream_header("x-sub"), ["ali"]);
+    }
+    let crossed = ["second issuer, first audience", "second issuer, first key"].map(|name| &TOKENS["other"][name]);
+    for token in TOKENS["invalid"].as_object().unwrap().values().chain(crossed) {
+        assert_eq!(guarded.get(&[&bearer(token)]).await.status, 401, "{token}");
+    }
+}
+
+#[tokio::test]
+async fn nested_claims_become_headers_and_all_required_claims_must_hold() {
+    let mut guarded = Guarded::new().await;
+    let headers = json!([["realm_access.roles", "x-roles"], ["kubernetes.io.namespace", "x-namespace"]]);
+    guarded.set_policy(json!({"jwt": two_issuers(&guarded, json!({"claimHeaders": headers}))})).await;
+    assert_eq!(guarded.get(&[&other("writer")]).await.upstream_header("x-roles"), ["reader,writer"]);
+    assert_eq!(guarded.get(&[&other("reader")]).await.upstream_header("x-namespace"), ["shop"]);
+
+    let claim = |claim: &str, values: &[&str]| json!({"claim": claim, "values": values});
+    for (required, statuses) in [
+        (vec![claim("realm_access.roles", &["admin", "writer"])], [403, 200]),
+        (vec![claim("realm_access.roles", &["reader"]), claim("scope", &["list"])], [200, 403]),
+        (vec![claim("verified", &["true"])], [403, 200]),
+        (vec![claim("sub", &["al", "ALI", "ali bob"])], [403, 403]),
+        (vec![claim("realm_access", &["roles"])], [403, 403]),
+    ] {
+        guarded.set_policy(json!({"jwt": two_issuers(&guarded, json!({"requiredClaims": required}))})).await;
+        for (token, status) in ["reader", "writer"].into_iter().zip(statuses) {
+            assert_eq!(guarded.get(&[&other(token)]).await.status, status, "{token} {required:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_token_in_a_cookie_is_accepted_unless_the_request_has_one_that_was_not_validated() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(json!({"jwt": two_issuers(&guarded, json!({"cookie": "id_token"}))})).await;
+    let cookie = format!("Cookie: a=b; id_token={}", TOKENS["other"]["writer"].as_str().unwrap());
+    let header = valid("EdDSA");
+    for (headers, user) in
+        [(&[&*cookie][..], "bob"), (&[&cookie, &header], "ali"), (&["Cookie: id_token=", &header], "ali")]
+    {
+        assert_eq!(guarded.get(headers).await.upstream_header("x-sub"), [user], "{headers:?}");
+    }
+    assert_eq!(guarded.get(&["Cookie: a=b"]).await.status, 401);
+    for forged in ["Authorization: Bearer forged", "Authorization: Token forged", "Authorization: Basic a.b.c"] {
+        assert_eq!(guarded.get(&[&cookie, forged]).await.status, 401, "{forged}");
+    }
+    for name in
+        ["id_token", "ID_TOKEN", "id.token", "id token", "id%5Ftoken", "id_token ", "a=b,id_token", "a=b id_token"]
+    {
+        let forged = format!("Cookie: {name}=forged");
+        for headers in [[&*cookie, &forged], [&forged, &cookie], [&header, &forged]] {
+            assert_eq!(guarded.get(&headers).await.status, 401, "{headers:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_limit_by_claim_counts_each_subject_of_each_issuer_after_authentication() {
+    let mut guarded = Guarded::new().await;
+    let rates = json!([{"requests": 1, "seconds": 86_400, "burst": 0}]);
+    let limits = json!({"rates": rates, "status": 429, "key": {"claim": "sub"}});
+    guarded.set_policy(json!({"jwt": two_issuers(&guarded, json!({})), "limits": limits})).await;
+    for (client, token, status) in [
+        (1, bearer(&TOKENS["invalid"]["next key"]), 401),
+        (1, other("reader"), 200),
+        (2, valid("EdDSA"), 429),
+        (1, other("writer"), 200),
+        (1, other("second issuer"), 200),
+    ] {
+        assert_eq!(guarded.fetch(client, "GET /", &[&token]).await.status, status, "{token}");
+    }
+}
+
+#[tokio::test]
+async fn a_token_in_a_cookie_combines_with_a_password_that_the_backend_does_not_get() {
+    let mut guarded = Guarded::new().await;
+    let jwt = two_issuers(&guarded, json!({"cookie": "id_token"}));
+    guarded.set_policy(json!({"jwt": jwt, "basic": {"users": guarded.fixture.write_key(ALI)}})).await;
+    let cookie = format!("Cookie: id_token={}", TOKENS["other"]["writer"].as_str().unwrap());
+    let password = login("ali:open sesame");
+    let reply = guarded.get(&[&cookie, &password]).await;
+    assert_eq!((reply.status, reply.upstream_header("authorization").len()), (200, 0));
+    for only in [cookie, password] {
+        assert_eq!(guarded.get(&[&only]).await.status, 401, "{only}");
+    }
+}

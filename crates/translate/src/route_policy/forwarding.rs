@@ -1,0 +1,82 @@
+//! The timeouts, retries, load balancing and compression of a RoutePolicy are validated and become settings of routes.
+
+use config::limits::{RETRIES_MAX, TIMEOUT_MS_MAX};
+use config::{Balancing, Compression, Piece, Retry, Template, text};
+
+use super::fields::{Parsed, cookie_name, each, field, invalid, read_header_name};
+use crate::objects::{
+    CompressionSettings, PolicyAlgorithm, PolicyCompression, PolicyLoadBalancing, PolicyRetry, PolicyTimeouts,
+    RoutePolicySpec,
+};
+use crate::references::forward_settings::Value;
+
+/// These limits are also in the CRD schema. They are low because the values are copied into every route.
+const STATUS_CODES_MAX: usize = 16;
+const TYPES_MAX: usize = 16;
+const TYPE_BYTES_MAX: usize = 64;
+
+pub(super) fn values(spec: &RoutePolicySpec) -> Parsed<Vec<Value>> {
+    let mut values = timeouts(&spec.timeouts)?;
+    values.extend(spec.retry.as_ref().map(retry).transpose()?);
+    values.extend(spec.load_balancing.as_ref().map(balancing).transpose()?.map(Value::LoadBalancing));
+    values.extend(spec.compression.as_ref().map(compression).transpose()?.map(Value::Compression));
+    values.extend(spec.backend_proxy_protocol.map(|version| Value::ProxyProtocol(version.into())));
+    Ok(values)
+}
+
+fn timeouts(spec: &PolicyTimeouts) -> Parsed<Vec<Value>> {
+    let PolicyTimeouts { connect_seconds, idle_seconds, request_seconds, backend_request_seconds } = *spec;
+    if let Some(seconds) = connect_seconds.filter(|seconds| !(1..=75).contains(seconds)) {
+        return invalid("spec.timeouts.connectSeconds", format!("{seconds} is not from 1 to 75"));
+    }
+    // The default idle timeout would undercut a longer one, as for the timeouts of a rule.
+    let idle_seconds = idle_seconds.or(request_seconds.or(backend_request_seconds).map(|_| 0));
+    let ms = |seconds: Option<u32>| seconds.map(|seconds| (u64::from(seconds) * 1000).min(TIMEOUT_MS_MAX));
+    let values = [
+        ms(connect_seconds).map(Value::ConnectTimeout),
+        ms(idle_seconds).map(Value::IdleTimeout),
+        ms(request_seconds).map(Value::RequestTimeout),
+        ms(backend_request_seconds).map(Value::BackendRequestTimeout),
+    ];
+    Ok(values.into_iter().flatten().collect())
+}
+
+fn retry(PolicyRetry { attempts, status_codes, backoff_milliseconds, non_idempotent }: &PolicyRetry) -> Parsed<Value> {
+    if *attempts > RETRIES_MAX {
+        return invalid("spec.retry.attempts", format!("{attempts} exceeds the maximum of {RETRIES_MAX}"));
+    }
+    let statuses = each("spec.retry.statusCodes", status_codes, STATUS_CODES_MAX, |at, status| match status {
+        400..=599 => Ok(*status),
+        _ => invalid(at, format!("{status} is not a status from 400 to 599")),
+    })?;
+    Ok(Value::Retry(*attempts, Retry::with_backoff(statuses, backoff_milliseconds.map(u64::from), *non_idempotent)))
+}
+
+fn balancing(PolicyLoadBalancing { algorithm, header, cookie }: &PolicyLoadBalancing) -> Parsed<Balancing> {
+    let key = match (algorithm, header, cookie) {
+        (PolicyAlgorithm::LeastLoaded, None, None) => return Ok(Balancing::LeastLoaded),
+        (PolicyAlgorithm::RoundRobin, None, None) => return Ok(Balancing::RoundRobin),
+        (PolicyAlgorithm::ConsistentHash, None, None) => Piece::ClientAddress,
+        (PolicyAlgorithm::ConsistentHash, Some(name), None) => {
+            Piece::Header(read_header_name("spec.loadBalancing.header", name)?)
+        }
+        (PolicyAlgorithm::ConsistentHash, None, Some(name)) => {
+            Piece::Cookie(cookie_name("spec.loadBalancing.cookie", name)?)
+        }
+        _ => return invalid("spec.loadBalancing", "set at most one of header and cookie, and only for ConsistentHash"),
+    };
+    Ok(Balancing::Hash(Template(vec![key])))
+}
+
+fn compression(PolicyCompression { encodings, types, min_bytes }: &PolicyCompression) -> Parsed<Compression> {
+    let encodings = each("spec.compression.encodings", encodings, 3, |_, encoding| Ok(*encoding))?;
+    let types = each("spec.compression.types", types, TYPES_MAX, |at, name| {
+        if name.len() > TYPE_BYTES_MAX {
+            return invalid(at, format!("{:?} is longer than {TYPE_BYTES_MAX} bytes", text::sanitize(name, 64)));
+        }
+        Ok(name.to_ascii_lowercase())
+    })?;
+    let min_bytes = min_bytes.unwrap_or_else(|| CompressionSettings::default().min_bytes);
+    let compression = Compression { encodings, types, min_bytes };
+    field("spec.compression", config::check_compression(&compression)).map(|()| compression)
+}
