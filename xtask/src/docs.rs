@@ -25,7 +25,7 @@ are started by the Helm chart or by `scalwsctl up`; `scalwsd` also runs standalo
 ";
 
 /// Returns the `--help` output at a fixed width.
-fn help(binary: &Path, subcommand: Option<&str>) -> Result<String> {
+fn help(binary: &Path, subcommand: &[&str]) -> Result<String> {
     let mut command = Command::new(binary);
     command.args(subcommand).arg("--help").env("COLUMNS", "100").env("NO_COLOR", "1");
     command::output(command)
@@ -48,16 +48,21 @@ fn section(title: &str, help: &str) -> String {
     out
 }
 
+/// Returns the sections of a command and of all its subcommands. `words` starts with the program.
+fn sections(binary: &Path, words: &[&str]) -> Result<String> {
+    let text = help(binary, &words[1..])?;
+    let mut out = section(&words.join(" "), &text);
+    for subcommand in subcommands(&text) {
+        out += &sections(binary, &[words, &[subcommand]].concat())?;
+    }
+    Ok(out)
+}
+
 fn cli_page() -> Result<String> {
     let directory = binaries::build(binaries::Profile::Dev)?;
     let mut page = CLI_HEAD.to_owned();
     for program in binaries::NAMES {
-        let binary = directory.join(program);
-        let text = help(&binary, None)?;
-        page += &section(program, &text);
-        for subcommand in subcommands(&text) {
-            page += &section(&format!("{program} {subcommand}"), &help(&binary, Some(subcommand))?);
-        }
+        page += &sections(&directory.join(program), &[program])?;
     }
     Ok(page)
 }

@@ -74,6 +74,15 @@ pub(super) fn tool(go: &Go, program: Program) -> Result<()> {
     link(&repository::target().join("cluster"), program.path, &to)
 }
 
+/// Returns the directory of the module that has `package`, in the version that `program` is built from.
+pub(super) fn module_directory(go: &Go, program: Program, package: &str) -> Result<PathBuf> {
+    // Unlike `go list -m`, this downloads the module if only the binaries are cached.
+    let mut list = Command::new(&go.program);
+    list.current_dir(repository::root().join(FOLDER).join(program.module)).envs(ENVIRONMENT);
+    list.args(["list", "-find", "-f", "{{.Module.Dir}}", package]);
+    Ok(command::output(list)?.trim().into())
+}
+
 /// Builds `package` with a `go` command, under a temporary name so that the cache never holds a partial file.
 pub(crate) fn build(mut command: Command, package: &str, to: &Path, name: &str) -> Result<()> {
     let folder = to.parent().context("the binary has no parent directory")?;

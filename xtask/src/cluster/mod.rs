@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 
-use self::programs::{Mode, PEBBLE};
+use self::programs::{INGRESS_NGINX, Mode, PEBBLE};
 use crate::{binaries, python, repository};
 
 /// The end of every subcommand's help.
@@ -189,6 +189,14 @@ pub(crate) fn build_otelcol() -> Result<()> {
 /// Builds oauth2-proxy, which only a nightly test needs.
 pub(crate) fn build_oauth2_proxy() -> Result<()> {
     build::tool(&machine::go()?, programs::OAUTH2_PROXY)
+}
+
+/// Builds ingress-nginx and links its module, which has the template and the Lua code. Only a nightly test needs them.
+pub(crate) fn build_ingress_nginx() -> Result<()> {
+    let go = machine::go()?;
+    build::tool(&go, INGRESS_NGINX)?;
+    let module = build::module_directory(&go, INGRESS_NGINX, INGRESS_NGINX.package)?;
+    build::link(&repository::target().join("cluster"), "ingress-nginx-module", &module)
 }
 
 /// Builds gwctl and kstatus, which only a nightly test needs.

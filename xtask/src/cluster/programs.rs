@@ -61,6 +61,10 @@ pub(super) const OTELCOL: Program = Program { module: "otelcol", ..program("otel
 pub(super) const OAUTH2_PROXY: Program =
     Program { module: "oauth2-proxy", ..program("oauth2-proxy", "github.com/oauth2-proxy/oauth2-proxy/v7") };
 
+/// The controller that `scalwsctl migrate verify` compares ScalWS with.
+pub(super) const INGRESS_NGINX: Program =
+    Program { module: "ingress-nginx", ..program("ingress-nginx", "k8s.io/ingress-nginx/cmd/nginx") };
+
 /// Standard tools that read the status of our objects.
 pub(super) const STATUS_TOOLS: [Program; 2] = [
     Program { module: "status-tools", ..program("gwctl", "sigs.k8s.io/gwctl") },
@@ -121,7 +125,7 @@ pub(super) fn kubernetes(go_mod: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{ALL, Mode, OAUTH2_PROXY, PEBBLE, arguments, kubernetes};
+    use super::{ALL, INGRESS_NGINX, Mode, OAUTH2_PROXY, PEBBLE, arguments, kubernetes};
 
     #[test]
     fn servers_report_the_version_in_go_mod() {
@@ -142,7 +146,7 @@ mod tests {
     #[test]
     fn every_program_is_named_in_tools_go_or_is_ours() {
         let folder = crate::repository::root().join(super::FOLDER);
-        for program in ALL.into_iter().chain([PEBBLE, OAUTH2_PROXY]) {
+        for program in ALL.into_iter().chain([PEBBLE, INGRESS_NGINX, OAUTH2_PROXY]) {
             let tools = std::fs::read_to_string(folder.join(program.module).join("tools.go")).unwrap();
             let ours = program.package.strip_prefix("./").is_some_and(|path| folder.join(path).is_dir());
             assert!(ours || tools.contains(&format!("\"{}\"", program.package)), "{program:?}");

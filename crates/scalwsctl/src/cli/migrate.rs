@@ -29,10 +29,17 @@ pub struct MigrateArguments {
     /// The ingress-nginx ConfigMap [default: discovered from its flags, name or labels].
     #[arg(long, value_name = "NS/NAME", value_parser = config_map)]
     pub configmap: Option<NamespacedName>,
-    /// Use fleet.settings from this Helm values file instead of converting the ConfigMap. With acme.directory, also
-    /// report the hosts for which a certificate would be ordered.
+    /// Check these Helm values instead of the converted ones. With acme.directory, also report the hosts for which a
+    /// certificate would be ordered.
     #[arg(long, value_name = "FILE")]
     pub values: Option<PathBuf>,
+    /// Accept a decision as proposed, or the loss of a flag, key, Service field or annotation, by its name in the
+    /// report; can be repeated.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub accept: Vec<String>,
+    /// The namespace in which you install the chart [default: scalws-system].
+    #[arg(long, value_name = "NS", value_parser = reference::name)]
+    pub fleet_namespace: Option<String>,
     /// Print only the Helm values, with unconverted settings as comments. The exit code covers only settings.
     #[arg(long, conflicts_with_all = ["values", "output", "namespace"])]
     pub print_values: bool,
@@ -66,7 +73,7 @@ pub enum TargetApi {
     Gateway,
 }
 
-fn config_map(text: &str) -> Result<NamespacedName, String> {
+pub(super) fn config_map(text: &str) -> Result<NamespacedName, String> {
     let (namespace, name) =
         text.split_once('/').ok_or("expected NAMESPACE/NAME, such as ingress-nginx/ingress-nginx-controller")?;
     Ok(NamespacedName::new(reference::name(namespace)?, reference::name(name)?))

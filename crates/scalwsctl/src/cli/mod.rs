@@ -5,6 +5,7 @@ mod explain;
 mod migrate;
 mod query;
 pub mod reference;
+mod verify;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,6 +19,7 @@ pub use query::{
     AgentsArguments, CheckArguments, DiffArguments, DumpArguments, Format, HistoryArguments, HostsArguments,
     Namespaces, PromoteArguments, RoutesArguments, StatusArguments, TargetArguments, WaitArguments, WhyArguments,
 };
+pub use verify::{Address, MigrateCommand, MigrateSubcommand, Scheme, VerifyArguments};
 
 /// The parsed command line.
 #[derive(Debug, Parser)]
@@ -209,7 +211,7 @@ Examples:
 Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused or needs a decision (with --strict: or differs),
 2 several installations match, 4 some input was unreadable or an unrendered Helm release, or no Ingress was found."
     )]
-    Migrate(MigrateArguments),
+    Migrate(MigrateCommand),
     /// Approve a mass deletion that the controller paused, or the deletion of a class or CRD.
     #[command(after_help = "Examples:\n  scalwsctl confirm --context prod\n  scalwsctl confirm --state STATEDIR\n  \
              scalwsctl confirm --socket /run/scalws/controller.sock\n\nExit codes: 0 published (or nothing was paused), 1 the controller is unreachable.")]

@@ -3,21 +3,42 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use translate::{NamespacedName, ObjectId, ObjectKind, ServiceHost, is_private_name};
+use translate::{NamespacedName, ObjectId, ObjectKind, ServiceHost, is_private_name, reasons};
 
+use super::answers;
 use super::backend_tls::BACKEND_TLS;
+use super::helm::quoted;
 use super::ingress::NginxIngress;
 use super::inventory::Inventory;
+use super::keys::parse_bool;
 use super::nginx::Nginx;
 use super::plan::Plan;
 use super::report::{Compatibility, Decision, DecisionOption, Report};
 use crate::output::sanitize;
 
 const IN_VALUES: &str = "merge this into values.yaml";
+const AGAIN: &str = "run migrate again with";
+/// The keys that make ingress-nginx trust forwarded headers.
+const TRUST_KEYS: [&str; 2] = ["use-forwarded-headers", "enable-real-ip"];
 
 fn decision(about: &str, question: &str, affects: Vec<String>, options: &[(&str, String)]) -> Decision {
     let options = options.iter().map(|(when, lines)| DecisionOption { when: (*when).to_owned(), lines: lines.clone() });
-    Decision { about: about.to_owned(), question: question.to_owned(), affects, options: options.collect() }
+    let options = options.collect();
+    Decision { about: about.to_owned(), question: question.to_owned(), affects, options, setting: None }
+}
+
+/// Asks about a permission that the values grant in `tenancy.FIELD`. `no` says how to withdraw it.
+fn permission(about: &str, field: &str, question: &str, affects: Vec<String>, no: &str) -> Decision {
+    let no = format!("No: edit fleet.settings.tenancy.{field} in values.yaml. {no}");
+    let options = [(&*format!("Yes: {AGAIN}"), accept(about)), (&no, String::new())];
+    Decision {
+        setting: Some(format!("/fleet/settings/tenancy/{field}")),
+        ..decision(about, question, affects, &options)
+    }
+}
+
+fn accept(name: &str) -> String {
+    format!("--accept {}", quoted(name))
 }
 
 /// Returns the YAML that sets `value` at a dotted path below `fleet.settings`.
@@ -58,24 +79,13 @@ pub(super) fn allow_response_headers(plan: &mut Plan) {
          acceptable?",
         added.join(", ")
     );
-    let all = setting(
-        "tenancy.allowedResponseHeaders",
-        &plan.values["fleet"]["settings"]["tenancy"]["allowedResponseHeaders"].to_string(),
-    );
-    let options = [
-        ("Yes: values.yaml already has this", all),
-        (
-            "No: remove the header from this list and from the RoutePolicies, or their Ingresses return 503",
-            String::new(),
-        ),
-    ];
-    plan.decisions.push(decision("response-headers", &question, Vec::new(), &options));
+    let no = "Remove the header from the RoutePolicies too, or their Ingresses return 503";
+    plan.decisions.push(permission("response-headers", "allowedResponseHeaders", &question, Vec::new(), no));
 }
 
 /// Allows ExternalName Services in the namespaces whose Ingresses use one.
 pub(super) fn allow_external_names(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
-    if nginx.flags.get("--disable-svc-external-name").is_some_and(|value| super::keys::parse_bool(value) == Some(true))
-    {
+    if nginx.is_on("--disable-svc-external-name") {
         return;
     }
     let mut ingresses = nginx.ingresses(inventory).selected;
@@ -92,12 +102,9 @@ pub(super) fn allow_external_names(inventory: &Inventory, nginx: &Nginx, plan: &
     }
     let question = "An ExternalName Service can expose any server that the proxies reach, including those of other \
                     namespaces. The values allow them where Ingresses use one. Do you trust these namespaces?";
-    let options = [
-        ("Yes: values.yaml already has this", setting("tenancy.externalNames", &json!(added).to_string())),
-        ("No: remove the namespace from this list; paths to its ExternalName Services return 503", String::new()),
-    ];
     let affects = ingresses.iter().map(|ingress| reference(ingress.key())).collect();
-    plan.decisions.push(decision("external-names", question, affects, &options));
+    let no = "Paths to the ExternalName Services of other namespaces return 503";
+    plan.decisions.push(permission("external-names", "externalNames", question, affects, no));
 }
 
 /// Allows the authentication services that are neither public nor in the namespace of their Ingress.
@@ -119,11 +126,8 @@ pub(super) fn allow_login_services(inventory: &Inventory, nginx: &Nginx, plan: &
     let question = "Ingresses name a server in auth-url that is outside their namespace and may have a private \
          address. \
                     The values let every namespace send any request to it. Are all of these shared login services?";
-    let options = [
-        ("Yes: values.yaml already has this", setting("tenancy.subrequestTargets", &json!(added).to_string())),
-        ("No: remove the server from this list; the Ingresses that use it fail, unless it is public", String::new()),
-    ];
-    plan.decisions.push(decision("login-services", question, affects, &options));
+    let no = "The Ingresses that use another server fail, unless it is public";
+    plan.decisions.push(permission("login-services", "subrequestTargets", question, affects, no));
 }
 
 /// Returns the entry in `subrequestTargets` that the `auth-url` of an Ingress needs. A host of an Ingress is among
@@ -147,34 +151,96 @@ fn login_service(inventory: &Inventory, own_hosts: &BTreeSet<&str>, ingress: &Ng
     is_private.then_some(host)
 }
 
+/// Exempts the namespaces whose Ingresses switch the global authentication off or replace it, such as its login page.
+pub(super) fn allow_global_auth_opt_out(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
+    if nginx.key(inventory, "global-auth-url").is_none_or(|url| url.is_empty()) {
+        return;
+    }
+    let mut ingresses = nginx.ingresses(inventory).selected;
+    ingresses.retain(|one| one.uses("auth-url") || parse_bool(one.value("enable-global-auth")) == Some(false));
+    let added = allow(plan, "globalAuthOptOut", ingresses.iter().map(|ingress| ingress.key().namespace.to_string()));
+    if added.is_empty() {
+        return;
+    }
+    let question = "Ingresses switch the global authentication off, or replace it with their auth-url. The values let \
+                    every Ingress in their namespaces do that. Do you trust these namespaces?";
+    let affects = ingresses.iter().map(|ingress| reference(ingress.key())).collect();
+    let no = "The global authentication then applies to them, even to a login page";
+    plan.decisions.push(permission("global-auth-opt-out", "globalAuthOptOut", question, affects, no));
+}
+
 /// Asks about the ReferenceGrants that tenants' `auth-tls-secret` annotations have caused.
 pub(super) fn client_cas(affects: Vec<String>) -> Decision {
     let question = "Ingresses use a client CA from another namespace, so the manifests have a ReferenceGrant in that \
                     namespace. Does its owner agree?";
     let options = [
-        ("Yes: keep the manifests", String::new()),
-        ("No: remove the ReferenceGrant; the hosts of those Ingresses return 503", String::new()),
+        (&*format!("Yes: {AGAIN}"), accept("client-cas")),
+        ("No: accept this too, and remove the ReferenceGrant; the hosts of those Ingresses return 503", String::new()),
     ];
     decision("client-cas", question, affects, &options)
 }
 
 /// Puts the decisions that follow from the report's results in front of those of the plan.
 pub(super) fn add_open(report: &mut Report, plan: &Plan, prefix: &str) {
-    let open = [trusted_proxies(report), backend_tls(report, prefix), omitted_directives(plan), proxy_protocol(report)];
+    let open = [
+        trusted_proxies(report),
+        backend_tls(report, prefix),
+        omitted_directives(plan),
+        proxy_protocol(report),
+        shared_hosts(report),
+    ];
     report.decisions.splice(..0, open.into_iter().flatten());
+    report.decisions.retain(|decision| !plan.accepted.contains(&decision.about));
+    report.decisions.extend(not_converted(report));
+}
+
+/// Covers the open remarks that have no question of their own.
+fn not_converted(report: &Report) -> Option<Decision> {
+    let names = answers::open_names(report).filter(|name| *name != BACKEND_TLS && !TRUST_KEYS.contains(name));
+    let names = BTreeSet::from_iter(names);
+    names.first()?;
+    let undecided = report.objects.iter().filter(|object| {
+        let mut remarks = object.remarks.iter();
+        remarks.any(|remark| remark.result == Compatibility::NeedsDecision && remark.about != BACKEND_TLS)
+    });
+    let question = "These settings and annotations are neither converted nor known to be harmless. Can you do without \
+                    each of them?";
+    let options = [
+        (&*format!("Yes: {AGAIN}"), Vec::from_iter(names.into_iter().map(accept)).join("\n")),
+        ("No: follow its remark in the report, and check the edited values with --values", String::new()),
+    ];
+    Some(decision("not-converted", question, undecided.map(|object| object.reference.clone()).collect(), &options))
+}
+
+fn shared_hosts(report: &Report) -> Option<Decision> {
+    if report.values["fleet"]["settings"]["tenancy"]["crossNamespacePaths"] == true {
+        return None;
+    }
+    let objects = report.objects.iter().filter(|object| {
+        let has = |about: &str| object.remarks.iter().any(|remark| remark.about == about);
+        has("shared-host") && has(reasons::HOST_CONFLICT)
+    });
+    let affects = Vec::from_iter(objects.map(|object| object.reference.clone()));
+    affects.first()?;
+    let question = "ingress-nginx merged the paths of a host from all namespaces. Here a host belongs to the namespace \
+                    of its oldest Ingress, and the others are not served. May every namespace add paths to any host?";
+    let options = [
+        (&*format!("Yes: {IN_VALUES}"), setting("tenancy.crossNamespacePaths", "true")),
+        ("No: move the Ingresses of each host to one namespace", String::new()),
+    ];
+    Some(decision("shared-hosts", question, affects, &options))
 }
 
 fn trusted_proxies(report: &Report) -> Option<Decision> {
-    let keys = ["use-forwarded-headers", "enable-real-ip"];
-    report
+    let remark = report
         .settings
         .iter()
-        .find(|remark| remark.result == Compatibility::NeedsDecision && keys.contains(&&*remark.about))?;
+        .find(|remark| remark.result == Compatibility::NeedsDecision && TRUST_KEYS.contains(&&*remark.about))?;
     let question = "ingress-nginx accepted X-Forwarded-For from everyone, so any client could choose its address and \
                     bypass allow lists and limits. The values trust no one. Is there an HTTP proxy or CDN in front?";
     let options = [
         (&*format!("Yes: {IN_VALUES}, with its CIDRs"), setting("forwarded.trustedProxies", "[CIDR, CIDR]")),
-        ("No, clients connect directly or through a TCP load balancer: keep the values", String::new()),
+        (&format!("No, clients connect directly or through a TCP load balancer: {AGAIN}"), accept(&remark.about)),
     ];
     Some(decision("trusted-proxies", question, Vec::new(), &options))
 }
@@ -189,9 +255,10 @@ fn proxy_protocol(report: &Report) -> Option<Decision> {
             &*format!("Yes: {IN_VALUES}, with the load balancer's CIDRs"),
             setting("proxyProtocolSourceRanges", "[CIDR, CIDR]"),
         ),
-        ("No: keep the values", String::new()),
+        (&format!("No: {AGAIN}"), accept("proxy-protocol")),
     ];
-    Some(decision("proxy-protocol", question, Vec::new(), &options))
+    let setting = Some("/fleet/settings/proxyProtocolSourceRanges".to_owned());
+    Some(Decision { setting, ..decision("proxy-protocol", question, Vec::new(), &options) })
 }
 
 fn backend_tls(report: &Report, prefix: &str) -> Option<Decision> {
@@ -240,7 +307,7 @@ fn omitted_directives(plan: &Plan) -> Option<Decision> {
 /// Renders the decisions as Markdown, which is also readable in a terminal.
 pub(super) fn markdown(decisions: &[Decision]) -> String {
     let mut text = String::new();
-    for Decision { about, question, affects, options } in decisions {
+    for Decision { about, question, affects, options, .. } in decisions {
         text += &format!("## {about}\n\n{}\n\n", sanitize(question));
         if !affects.is_empty() {
             text += &format!("Affects {}.\n\n", sanitize(&affects.join(", ")));

@@ -85,8 +85,8 @@ pub(super) const PER_INGRESS: [PerIngress; 9] = [
     },
     PerIngress {
         name: "regex-neighbor",
-        text: "paths stay literal when another Ingress puts the host into regex mode; add use-regex if they are \
-         regular expressions",
+        text: "paths stay literal when another Ingress puts the host into regex mode; --write adds use-regex if they \
+         have a special character other than a dot",
         applies: |ingress, all| {
             let is_special = |c| r".+*?()[]{}|^$\".contains(c);
             ingress.locations().any(|at| {

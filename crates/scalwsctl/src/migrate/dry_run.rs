@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use serde_json::{Value, json};
-use translate::objects::{PortRef, ProxySettings, remove_bad_settings};
+use serde_json::json;
+use translate::annotations::{Treatment, entry};
+use translate::objects::{PortRef, ProxySettings};
 use translate::{
     BUILTIN_CLASS, Change, ClusterState, Finding, NamespacedName, Object, ObjectId, ObjectKind, Settings, Severity,
     reasons, translate,
@@ -33,6 +34,17 @@ const NOT_SERVED: &[&str] = &[
 ];
 /// Warnings for problems that also exist under ingress-nginx.
 const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_FOUND, reasons::SECRET_MISSING];
+/// Annotations without which the same clients get the same responses.
+pub(super) const DISPENSABLE: &[&str] = &[
+    "auth-cache-key",
+    "auth-cache-duration",
+    "connection-proxy-header",
+    "enable-opentracing",
+    "proxy-ssl-ciphers",
+    "ssl-ciphers",
+    "upstream-hash-by-subset",
+    "upstream-hash-by-subset-size",
+];
 
 /// Builds the report for the inventory with `plan` applied. `acme` switches ACME on.
 pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool) -> Result<Report> {
@@ -107,35 +119,6 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
     Ok(report)
 }
 
-/// Replaces the converted `fleet.settings` with that of `--values`.
-pub(super) fn override_settings(plan: &mut Plan, mut overrides: Value) {
-    let Plan { values, settings: remarks, .. } = plan;
-    // With explicit values, the user has already decided about unconvertible settings.
-    remarks.retain(|remark| remark.result != Compatibility::Same);
-    for remark in remarks.iter_mut() {
-        remark.result = remark.result.max(Compatibility::Differs);
-    }
-    let bad = remove_bad_settings(&mut overrides);
-    remarks.extend(bad.iter().map(|bad| Remark::new(Compatibility::Refused, &bad.field, &bad.why)));
-    diff_settings("fleet.settings", &values["fleet"]["settings"], &overrides, remarks);
-    values["fleet"]["settings"] = overrides;
-}
-
-/// Adds a remark for each converted setting that differs in `overrides`.
-fn diff_settings(path: &str, converted: &Value, overrides: &Value, remarks: &mut Vec<Remark>) {
-    match converted.as_object() {
-        Some(fields) => fields
-            .iter()
-            .for_each(|(name, value)| diff_settings(&format!("{path}.{name}"), value, &overrides[name], remarks)),
-        None if converted == overrides => {}
-        None => remarks.push(Remark::new(
-            Compatibility::Differs,
-            path,
-            format!("ingress-nginx had {converted}; --values does not"),
-        )),
-    }
-}
-
 /// Returns the fleet, the Ingresses and their referenced objects, and the IDs of the placeholders among them.
 pub(super) fn cluster_state(
     inventory: &Inventory,
@@ -208,19 +191,28 @@ fn not_checked(id: &ObjectId) -> Remark {
 }
 
 fn remark(finding: &Finding, shares_a_host: bool, prefix: &str) -> Remark {
+    let annotation = finding.annotation().map(|name| name.strip_prefix(&format!("{prefix}/")).unwrap_or(name));
     let result = match finding.severity {
         Severity::Note => Compatibility::Same,
-        Severity::Warning if finding.reason == reasons::ANNOTATION_UNKNOWN => Compatibility::Same,
         Severity::Warning if BROKEN_BEFORE.contains(&finding.reason) => Compatibility::Same,
         Severity::Warning if NOT_SERVED.contains(&finding.reason) => Compatibility::Refused,
         // Within one namespace, the older Ingress also wins under ingress-nginx.
         Severity::Warning if finding.reason == reasons::PATH_CONFLICT && shares_a_host => Compatibility::Refused,
+        Severity::Warning if annotation.is_some_and(|name| is_lost(name, finding)) => Compatibility::NeedsDecision,
         Severity::Warning => Compatibility::Differs,
     };
-    let Some(annotation) = finding.annotation() else {
+    let Some(name) = annotation else {
         return Remark::new(result, finding.reason, &finding.message);
     };
-    let same = if finding.reason == reasons::ANNOTATION_UNKNOWN { " (ingress-nginx ignores it too)" } else { "" };
-    let name = annotation.strip_prefix(&format!("{prefix}/")).unwrap_or(annotation);
+    let same = if finding.reason == reasons::ANNOTATION_UNKNOWN { " (ingress-nginx 1.15 ignores it too)" } else { "" };
     Remark::new(result, name, format!("{}{same}", finding.message))
+}
+
+/// Returns whether a warning may mean that an annotation no longer does what it did under ingress-nginx.
+fn is_lost(annotation: &str, finding: &Finding) -> bool {
+    // ingress-nginx also ignores an annotation without its prerequisite.
+    let lacks_prerequisite = finding.message.starts_with("ignored: requires ");
+    // Only `tenancy.ignoreSnippets` ignores a snippet, so the owner has decided.
+    let is_snippet = entry(annotation).is_some_and(|entry| entry.treatment == Treatment::Snippet);
+    !(lacks_prerequisite || is_snippet || DISPENSABLE.contains(&annotation))
 }

@@ -8,21 +8,22 @@ use translate::NamespacedName;
 use super::inventory::{Inventory, named};
 use super::keys::parse_bool;
 use super::nginx::Nginx;
-use super::plan::{FLEET, Plan};
+use super::plan::Plan;
 use super::report::{Compatibility, Remark};
 
 /// The maximum length of an object's name.
 const NAME_MAX: usize = 253;
 
 /// Adds one grant for each pair of a referring namespace and a Secret.
-pub(super) fn add(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
+pub(super) fn add(inventory: &Inventory, nginx: &Nginx, fleet_namespace: &str, plan: &mut Plan) {
     let default = plan.values["fleet"]["settings"]["tls"]["defaultCertificate"].as_str();
-    if let Some(secret) = default.and_then(|name| named(name, FLEET.0)).filter(|secret| &*secret.namespace != FLEET.0) {
-        plan.objects.push(grant("scalws.io", "ProxyFleet", FLEET.0, &secret));
+    if let Some(secret) = default.and_then(|name| named(name, fleet_namespace))
+        && &*secret.namespace != fleet_namespace
+    {
+        plan.objects.push(grant("scalws.io", "ProxyFleet", fleet_namespace, &secret));
     }
     // Do not grant what ingress-nginx was told to refuse.
-    let settings = nginx.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
-    if settings.get("allow-cross-namespace-resources").is_some_and(|value| parse_bool(value) == Some(false)) {
+    if nginx.key(inventory, "allow-cross-namespace-resources").as_deref().and_then(parse_bool) == Some(false) {
         return;
     }
     let mut granted = BTreeSet::new();

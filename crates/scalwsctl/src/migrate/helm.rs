@@ -9,6 +9,16 @@ use serde_json::{Value, json};
 use crate::client::cluster::{list, text};
 
 const CHART: &str = "ingress-nginx";
+/// The boolean values of `controller` that become flags.
+const SWITCHES: [(&str, &str); 4] = [
+    ("watchIngressWithoutClass", "--watch-ingress-without-class"),
+    ("ingressClassByName", "--ingress-class-by-name"),
+    ("reportNodeInternalIp", "--report-node-internal-ip-address"),
+    ("enableTopologyAwareRouting", "--enable-topology-aware-routing"),
+];
+/// The values of `controller.service` that are not fields of the Service's spec.
+const NOT_IN_SPEC: &str =
+    "enabled external internal annotations labels enableHttp enableHttps targetPorts nodePorts appProtocol";
 /// Keys that show that a map in the values describes an Ingress.
 const INGRESS_KEYS: [&str; 5] = ["hosts", "host", "hostname", "className", "ingressClassName"];
 
@@ -158,7 +168,7 @@ fn yq(file: &str, object: &Value, path: &str) -> String {
 }
 
 /// Quotes a word for a POSIX shell. The user runs these commands, and the words come from untrusted manifests.
-fn quoted(word: &str) -> String {
+pub(super) fn quoted(word: &str) -> String {
     if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:".contains(c)) {
         return word.to_owned();
     }
@@ -185,7 +195,7 @@ impl Release {
     }
 
     /// Returns the objects of the ingress-nginx chart that `migrate` reads: the workload with its flags, the
-    /// IngressClass and the ConfigMaps.
+    /// IngressClass, the Services and the ConfigMaps.
     pub(super) fn ingress_nginx_objects(&self) -> Vec<Value> {
         let values = &self.values;
         let controller = &self.values["controller"];
@@ -204,8 +214,17 @@ impl Release {
             format!("--controller-class={controller_class}"),
             format!("--ingress-class={}", controller["ingressClass"].as_str().unwrap_or("nginx")),
         ];
-        if controller["watchIngressWithoutClass"] == true {
-            args.push("--watch-ingress-without-class=true".to_owned());
+        for (field, flag) in SWITCHES {
+            if controller[field] == true {
+                args.push(format!("{flag}=true"));
+            }
+        }
+        let scope = &controller["scope"];
+        if scope["enabled"] == true {
+            let watched = scope["namespace"].as_str().filter(|name| !name.is_empty());
+            args.push(format!("--watch-namespace={}", watched.unwrap_or(namespace)));
+        } else {
+            args.push(format!("--watch-namespace-selector={}", text(&scope["namespaceSelector"])));
         }
         if values["defaultBackend"]["enabled"] == true {
             args.push(format!("--default-backend-service={namespace}/{name}-defaultbackend"));
@@ -222,6 +241,9 @@ impl Release {
             value => format!("--{flag}={value}"),
         }));
         let mut data = controller["config"].as_object().cloned().unwrap_or_default();
+        if controller["allowSnippetAnnotations"] == true {
+            data.insert("allow-snippet-annotations".to_owned(), true.into());
+        }
         for (field, key, suffix) in [
             ("addHeaders", "add-headers", "custom-add-headers"),
             ("proxySetHeaders", "proxy-set-headers", "custom-proxy-headers"),
@@ -232,7 +254,20 @@ impl Release {
             }
         }
         objects.push(config_map("controller", &data.into()));
-        let spec = json!({ "template": { "spec": { "containers": [{ "args": args }] } } });
+        let labels = json!({ "app.kubernetes.io/instance": self.name });
+        let ports = json!([{ "hostPort": (controller["hostPort"]["enabled"] == true).then_some(80) }]);
+        let pod = json!({ "hostNetwork": controller["hostNetwork"], "containers": [{ "args": args, "ports": ports }] });
+        let spec = json!({ "template": { "metadata": { "labels": labels }, "spec": pod } });
+        let main = &controller["service"];
+        let has_internal = main["internal"]["enabled"] == true && is_set(&main["internal"]["annotations"]);
+        for (suffix, own, is_enabled) in [
+            ("controller", main, main["external"]["enabled"] != false),
+            ("controller-internal", &main["internal"], has_internal),
+        ] {
+            if is_enabled && main["enabled"] != false {
+                objects.push(service(values, own, metadata(suffix), &labels));
+            }
+        }
         objects.push(json!({ "kind": "Deployment", "metadata": metadata("controller"), "spec": spec }));
         if class["enabled"] != false {
             let annotations =
@@ -244,6 +279,41 @@ impl Release {
         }
         objects
     }
+}
+
+/// Returns the Service that the ingress-nginx chart makes of `own`, which is `controller.service` or its `internal`.
+fn service(values: &Value, own: &Value, mut metadata: Value, selector: &Value) -> Value {
+    let main = &values["controller"]["service"];
+    let inherited = |pointer: &str, default: Value| {
+        let mut given = [own, main].into_iter().filter_map(|values| values.pointer(pointer));
+        given.find(|value| !value.is_null() && *value != "").cloned().unwrap_or(default)
+    };
+    let mut ports = Vec::new();
+    for (name, switch, number) in [("http", "enableHttp", 80), ("https", "enableHttps", 443)] {
+        if main[switch] != false {
+            ports.push(json!({
+                "name": name, "port": inherited(&format!("/ports/{name}"), number.into()),
+                "targetPort": inherited(&format!("/targetPorts/{name}"), name.into()), "nodePort": own["nodePorts"][name],
+            }));
+        }
+    }
+    for (field, protocol) in [("tcp", "TCP"), ("udp", "UDP")] {
+        for port in values[field].as_object().into_iter().flat_map(|ports| ports.keys()) {
+            let node_port = &own["nodePorts"][field][port];
+            ports.push(json!({ "port": port.parse::<u16>().ok(), "protocol": protocol, "nodePort": node_port }));
+        }
+    }
+    // The other values have the names of the fields of a Service, and an unknown one is reported as such.
+    let mut spec = own.as_object().cloned().unwrap_or_default();
+    spec.retain(|name, _| !NOT_IN_SPEC.split(' ').any(|other| other == name));
+    spec.insert("type".to_owned(), inherited("/type", "LoadBalancer".into()));
+    spec.insert("ports".to_owned(), ports.into());
+    spec.insert("selector".to_owned(), selector.clone());
+    let own_labels = if own["external"].is_object() { &own["external"]["labels"] } else { &own["labels"] };
+    let labels = [&main["labels"], own_labels].into_iter().filter_map(Value::as_object).flatten();
+    metadata["labels"] = labels.map(|(name, value)| (name.clone(), value.clone())).collect();
+    metadata["annotations"] = own["annotations"].clone();
+    json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec })
 }
 
 /// Adds the class of each Ingress in `values`. `in_ingress` is set for a key such as `ingress` and for its children,

@@ -144,6 +144,13 @@ impl Inventory {
         self.get(id).is_none() && !self.absent.contains(id)
     }
 
+    /// Returns the data of the ConfigMap `namespace/name`, which is empty if it is known not to exist.
+    pub(super) fn referenced_data(&self, name: &str) -> Option<BTreeMap<String, String>> {
+        let name = named(name, "")?;
+        self.data(&name)
+            .or_else(|| self.absent.contains(&ObjectId::new(ObjectKind::ConfigMap, name)).then(BTreeMap::new))
+    }
+
     /// Returns a ConfigMap's data, converting unquoted numbers and booleans to strings.
     pub(super) fn data(&self, name: &NamespacedName) -> Option<BTreeMap<String, String>> {
         let data =

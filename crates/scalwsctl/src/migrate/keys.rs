@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::report::Compatibility::{self, Differs, Refused, Same};
+use super::report::Compatibility::{self, Differs, NeedsDecision, Refused, Same};
 
 /// The syntax of a value.
 #[derive(Clone, Copy)]
@@ -65,11 +65,11 @@ pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("hide-headers", "headers.hide", Texts),
 ];
 
-/// Keys without an equivalent setting, as (names with an optional `*`, the boolean value that matches ScalWS behavior,
-/// the result for other values, message). The first matching row applies.
+/// Keys without an equivalent setting, as (names, the boolean value that matches ScalWS behavior, the result for other
+/// values, message). `Same` and `Differs` declare a key harmless. A key that is not listed needs a decision.
 const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
     (
-        "*-snippet",
+        "main-snippet http-snippet server-snippet location-snippet stream-snippet global-auth-snippet modsecurity-snippet",
         None,
         Refused,
         "nginx snippets are not supported; use the headers setting for headers and blockedSourceRanges for addresses",
@@ -89,19 +89,19 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
     (
         "--watch-namespace --watch-namespace-selector",
         None,
-        Differs,
-        "Ingresses in all namespaces are examined and served; see the chart value controller.watchNamespaces",
+        NeedsDecision,
+        "Ingresses in all namespaces are examined and served; list yours in the chart value controller.watchNamespaces",
     ),
     (
         "--disable-catch-all annotation-value-word-blocklist",
         Some(false),
-        Differs,
+        NeedsDecision,
         "such objects are served; forbid them with a ValidatingAdmissionPolicy",
     ),
     (
-        "--publish-status-address",
-        None,
-        Differs,
+        "--publish-status-address --report-node-internal-ip-address",
+        Some(false),
+        NeedsDecision,
         "set the chart value fleet.addresses to the addresses of the new proxies",
     ),
     (
@@ -125,10 +125,20 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
     ),
     ("--disable-svc-external-name", None, Same, "only the namespaces in tenancy.externalNames may use such Services"),
     ("proxy-ssl-location-only", Some(true), Differs, "proxy-ssl-* annotations apply only to their own Ingress"),
-    ("ignore-invalid-headers", Some(true), Differs, "nonstandard header names pass only with headers.allowUnderscores"),
+    (
+        "ignore-invalid-headers",
+        Some(true),
+        NeedsDecision,
+        "nonstandard header names pass only with headers.allowUnderscores",
+    ),
     ("gzip-level brotli-level", None, Same, "the levels are fixed: 3 for gzip and 4 for brotli"),
     ("gzip-disable", None, Differs, "every client whose Accept-Encoding allows it gets compressed responses"),
-    ("gzip-* brotli-*", None, Same, "has no effect without use-gzip or enable-brotli"),
+    (
+        "gzip-types gzip-min-length brotli-types brotli-min-length",
+        None,
+        Same,
+        "has no effect without use-gzip or enable-brotli",
+    ),
     (
         "keep-alive-requests",
         None,
@@ -145,22 +155,98 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
          may reject a Must-Staple certificate",
     ),
     ("ssl-ciphers ssl-ecdh-curve ssl-dh-param", None, Differs, "only AEAD ciphers with forward secrecy are supported"),
-    ("global-auth-cache-*", None, Differs, "the authentication service is called for every request"),
+    (
+        "global-auth-cache-key global-auth-cache-duration",
+        None,
+        Differs,
+        "the authentication service is called for every request",
+    ),
     (
         "global-auth-request-redirect global-auth-always-set-cookie",
         Some(false),
-        Differs,
+        NeedsDecision,
         "supported only per Ingress, with auth-url and the annotation of the same name",
     ),
-    ("otel-max-* otel-schedule-delay-millis", None, Differs, "set the OTEL_BSP_* variables in fleet.extraEnv"),
-    ("otel-sampler* otel-service-name otlp-collector-port", None, Same, "has no effect without otlp-collector-host"),
-    ("retry-non-idempotent", Some(false), Differs, "add non_idempotent to ingress.defaults.proxyNextUpstream"),
-    ("use-port-in-redirects", Some(false), Differs, "redirects use publicPorts.https"),
-    ("server-tokens use-geoip use-geoip2 ssl-early-data", Some(false), Differs, "not supported"),
     (
-        "worker-* max-worker-* *-hash-max-size *-hash-bucket-size lua-shared-dicts reuse-port enable-multi-accept \
-         ssl-session-* \
-         ssl-buffer-size client-body-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size error-log-*",
+        "otel-max-queuesize otel-max-export-batch-size otel-schedule-delay-millis",
+        None,
+        Differs,
+        "set the OTEL_BSP_* variables in fleet.extraEnv",
+    ),
+    (
+        "otel-sampler otel-sampler-ratio otel-sampler-parent-based otel-service-name otlp-collector-port",
+        None,
+        Same,
+        "has no effect without otlp-collector-host",
+    ),
+    ("retry-non-idempotent", Some(false), NeedsDecision, "add non_idempotent to ingress.defaults.proxyNextUpstream"),
+    ("use-port-in-redirects", Some(false), Differs, "redirects use publicPorts.https"),
+    ("server-tokens ssl-early-data --enable-topology-aware-routing", Some(false), Differs, "not supported"),
+    (
+        "use-geoip use-geoip2 --enable-ssl-chain-completion disable-ipv6 disable-ipv6-dns enable-syslog \
+         proxy-add-original-uri-header",
+        Some(false),
+        NeedsDecision,
+        "not converted: no equivalent setting",
+    ),
+    ("allow-backend-server-header", Some(false), Differs, "the backend's Server header is always replaced"),
+    ("generate-request-id", Some(true), Differs, "a request without X-Request-ID always gets one"),
+    ("--update-status", Some(true), NeedsDecision, "the fleet's address is always published in the Ingress status"),
+    (
+        "access-log-path http-access-log-path stream-access-log-path access-log-params log-format-stream \
+         log-format-escape-none disable-stream-access-log enable-access-log-for-default-backend enable-auth-access-log \
+         skip-access-log-urls syslog-host syslog-port",
+        None,
+        Differs,
+        "all requests and connections are logged to standard output, in accessLogFormat",
+    ),
+    (
+        "--shutdown-grace-period --post-shutdown-grace-period worker-shutdown-timeout",
+        None,
+        Differs,
+        "a terminating proxy drains as the chart value fleet.drain says",
+    ),
+    (
+        "upstream-keepalive-connections upstream-keepalive-time upstream-keepalive-timeout upstream-keepalive-requests",
+        None,
+        Differs,
+        "connections to backends are always reused, with fixed limits",
+    ),
+    (
+        "--configmap --ingress-class --controller-class --ingress-class-by-name --watch-ingress-without-class \
+         --publish-service --http-port --https-port --enable-ssl-passthrough",
+        None,
+        Same,
+        "used to find and interpret the objects of ingress-nginx",
+    ),
+    (
+        "--enable-metrics --metrics-per-host --metrics-per-undefined-host --report-status-classes --time-buckets \
+         --length-buckets --size-buckets --bucket-factor --max-buckets --exclude-socket-metrics \
+         --monitor-max-batch-size nginx-status-ipv4-whitelist nginx-status-ipv6-whitelist",
+        None,
+        Same,
+        "metrics are always on, on a port that the Service does not expose",
+    ),
+    (
+        "--apiserver-host --certificate-authority --kubeconfig --sync-period --sync-rate-limit --profiling \
+         --profiler-port --profiler-address --health-check-path --health-check-timeout --healthz-port --healthz-host \
+         --election-id --election-ttl --disable-leader-election --update-status-on-shutdown --status-update-interval \
+         --status-port --stream-port --default-server-port --ssl-passthrough-proxy-port --internal-logger-address \
+         --validating-webhook --validating-webhook-certificate --validating-webhook-key --disable-full-test \
+         --deep-inspect --enable-annotation-validation --dynamic-configuration-retries --disable-sync-events --v \
+         --vmodule --logtostderr --alsologtostderr --stderrthreshold",
+        None,
+        Same,
+        "only affects how the ingress-nginx process runs",
+    ),
+    (
+        "worker-processes worker-cpu-affinity max-worker-connections max-worker-open-files enable-serial-reloads \
+         map-hash-bucket-size server-name-hash-max-size server-name-hash-bucket-size proxy-headers-hash-max-size \
+         proxy-headers-hash-bucket-size variables-hash-max-size variables-hash-bucket-size lua-shared-dicts reuse-port \
+         enable-multi-accept enable-aio-write ssl-session-cache ssl-session-cache-size ssl-session-tickets \
+         ssl-session-ticket-key ssl-session-timeout ssl-buffer-size client-body-buffer-size proxy-buffers-number \
+         proxy-busy-buffers-size proxy-max-temp-file-size grpc-buffer-size-kb http2-max-concurrent-streams \
+         http2-max-requests error-log-level error-log-path debug-connections",
         None,
         Same,
         "nginx tuning does not apply",
@@ -169,11 +255,7 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
 
 /// Rates a key that has no equivalent setting. The message omits the value, because snippets often contain credentials.
 pub(super) fn unsupported(key: &str, value: &str) -> Option<(Compatibility, &'static str)> {
-    let matches = |name: &str| match name.split_once('*') {
-        Some((beginning, end)) => key.starts_with(beginning) && key.ends_with(end),
-        None => key == name,
-    };
-    let &(_, neutral, result, why) = UNSUPPORTED.iter().find(|(names, ..)| names.split(' ').any(matches))?;
+    let &(_, neutral, result, why) = UNSUPPORTED.iter().find(|(names, ..)| names.split(' ').any(|name| name == key))?;
     Some(if neutral.is_some() && parse_bool(value) == neutral {
         (Same, "matches the built-in behavior")
     } else {

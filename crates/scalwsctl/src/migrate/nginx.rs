@@ -8,8 +8,9 @@ use translate::{DecodeError, NamespacedName, Object, ObjectKind};
 use super::helm::Unrendered;
 use super::ingress::NginxIngress;
 use super::inventory::{Inventory, named};
+use super::keys::parse_bool;
 use super::plan::Plan;
-use crate::cli::MigrateArguments;
+use crate::cli::{MigrateArguments, reference};
 use crate::client::cluster::{list, text};
 
 /// The `app.kubernetes.io/name` labels of the upstream, RKE2 and Bitnami charts.
@@ -24,6 +25,10 @@ pub(super) struct AmbiguousTarget(pub(super) String);
 pub(super) struct Nginx {
     /// The controller's flags, including dashes; empty if its workload was not found.
     pub(super) flags: BTreeMap<String, String>,
+    /// The Deployment or DaemonSet, if it was found.
+    pub(super) workload: Option<(NamespacedName, Value)>,
+    /// Further workloads with the same classes and ConfigMap. Their flags and Services are not read.
+    pub(super) other_workloads: Vec<NamespacedName>,
     pub(super) config_map: Option<NamespacedName>,
     pub(super) classes: BTreeSet<String>,
 }
@@ -41,9 +46,10 @@ pub(super) struct Ingresses {
 impl Nginx {
     /// Fails if several installations match: one is often internal, and a shared fleet would expose it.
     pub(super) fn find(inventory: &Inventory, arguments: &MigrateArguments) -> Result<Nginx, AmbiguousTarget> {
-        let workloads = inventory.workloads();
-        let flags = workloads.filter_map(|(name, workload)| flags(&name.namespace, workload));
-        let mut found: Vec<Nginx> = flags.map(|flags| Nginx::with(flags, inventory)).collect();
+        let mut found = Vec::from_iter(inventory.workloads().filter_map(|(name, workload)| {
+            let nginx = Nginx::with(flags(&name.namespace, workload)?, inventory);
+            Some(Nginx { workload: Some((name.clone(), workload.clone())), ..nginx })
+        }));
         if found.is_empty() {
             let maps =
                 inventory.all(ObjectKind::ConfigMap).filter(|(name, object)| is_main_config_map(&name.name, object));
@@ -63,6 +69,7 @@ impl Nginx {
             )));
         }
         let mut nginx = found.pop().unwrap_or_else(|| Nginx::with(BTreeMap::new(), inventory));
+        nginx.other_workloads = found.into_iter().filter_map(|other| Some(other.workload?.0)).collect();
         nginx.config_map = arguments.configmap.clone().or(nginx.config_map);
         if !arguments.class.is_empty() {
             nginx.classes = arguments.class.iter().cloned().collect();
@@ -78,10 +85,18 @@ impl Nginx {
         let mut classes: BTreeSet<String> = classes.map(|(name, _)| name.name.to_string()).collect();
         // A second installation often keeps this flag at `nginx`, which is the class of the first.
         let by_flag = flag("--ingress-class", "nginx");
-        if classes.is_empty() || inventory.all(ObjectKind::IngressClass).all(|(name, _)| *name.name != *by_flag) {
+        let is_by_name = parse_bool(flag("--ingress-class-by-name", "")) == Some(true);
+        let is_free = inventory.all(ObjectKind::IngressClass).all(|(name, _)| *name.name != *by_flag);
+        if classes.is_empty() || is_by_name || is_free {
             classes.insert(by_flag.to_owned());
         }
-        Nginx { config_map: named(flag("--configmap", ""), ""), classes, flags }
+        Nginx {
+            config_map: named(flag("--configmap", ""), ""),
+            classes,
+            flags,
+            workload: None,
+            other_workloads: Vec::new(),
+        }
     }
 
     fn is_selected(&self, arguments: &MigrateArguments) -> bool {
@@ -98,7 +113,7 @@ impl Nginx {
     fn serves_classless(&self, inventory: &Inventory) -> bool {
         let is_default =
             |class: &Value| class["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true";
-        self.flags.get("--watch-ingress-without-class").is_some_and(|value| value == "true")
+        self.is_on("--watch-ingress-without-class")
             || inventory.all(ObjectKind::IngressClass).any(|(name, class)| is_default(class) && self.classes.contains(&*name.name))
             // Application manifests usually include no IngressClass.
             || inventory.all(ObjectKind::IngressClass).next().is_none()
@@ -121,6 +136,26 @@ impl Nginx {
         found
     }
 
+    /// Returns whether a boolean flag is set.
+    pub(super) fn is_on(&self, flag: &str) -> bool {
+        self.flags.get(flag).is_some_and(|value| parse_bool(value) == Some(true))
+    }
+
+    /// Returns a key of the ConfigMap.
+    pub(super) fn key(&self, inventory: &Inventory, key: &str) -> Option<String> {
+        inventory.data(self.config_map.as_ref()?)?.remove(key)
+    }
+
+    /// Returns the spec of the controller's pods, or null.
+    pub(super) fn pod_spec(&self) -> &Value {
+        self.workload.as_ref().map_or(&Value::Null, |(_, workload)| &workload["spec"]["template"]["spec"])
+    }
+
+    /// Returns the namespace of `--watch-namespace`, if that is a valid name.
+    pub(super) fn watched_namespace(&self) -> Option<&str> {
+        self.flags.get("--watch-namespace").map(String::as_str).filter(|name| reference::name(name).is_ok())
+    }
+
     /// Returns the prefix of the annotations, without the slash.
     pub(super) fn prefix(&self) -> &str {
         self.flags.get("--annotations-prefix").map_or("nginx.ingress.kubernetes.io", String::as_str)
@@ -140,6 +175,10 @@ impl Nginx {
             let class = object["spec"]["ingressClassName"].as_str().or(annotated);
             if !class.map_or(without_class, |class| self.classes.contains(class)) {
                 *sorted.left_out.entry(class.unwrap_or("(none)").to_owned()).or_default() += 1;
+                continue;
+            }
+            if self.watched_namespace().is_some_and(|watched| watched != &*name.namespace) {
+                *sorted.left_out.entry("(outside --watch-namespace)".to_owned()).or_default() += 1;
                 continue;
             }
             match Object::from_value(plan.ingresses.get(name).unwrap_or(object).clone()) {
@@ -183,7 +222,8 @@ fn flags(namespace: &str, workload: &Value) -> Option<BTreeMap<String, String>> 
         while let Some(word) = words.next() {
             let apart = || (word, words.next_if(|next| !next.starts_with('-')).unwrap_or("true"));
             let (name, value) = word.split_once('=').unwrap_or_else(apart);
-            flags.insert(name.to_owned(), value.replace("$(POD_NAMESPACE)", namespace));
+            // A word that is no flag must not be taken for a key of the ConfigMap.
+            flags.insert(format!("--{}", name.trim_start_matches('-')), value.replace("$(POD_NAMESPACE)", namespace));
         }
         Some(flags)
     })

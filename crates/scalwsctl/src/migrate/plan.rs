@@ -7,15 +7,17 @@ use translate::{NamespacedName, ObjectId};
 
 use super::report::{Decision, Remark};
 
-/// The namespace and name of the ProxyFleet that the chart creates.
+/// The namespace and name of the ProxyFleet of the dry run. They must not appear in the output.
 pub(super) const FLEET: (&str, &str) = ("scalws", "default");
+/// The namespace in which the guides install the chart.
+pub(super) const RELEASE_NAMESPACE: &str = "scalws-system";
 
 /// Helm values and objects, with remarks on what they do not cover.
 #[derive(Default)]
 pub(super) struct Plan {
     /// The values for the `scalws` chart.
     pub(super) values: Value,
-    /// Remarks on the ConfigMap and flags of ingress-nginx.
+    /// Remarks on the ConfigMap, flags and Services of ingress-nginx.
     pub(super) settings: Vec<Remark>,
     /// The manifest of each Ingress that changes.
     pub(super) ingresses: BTreeMap<NamespacedName, Value>,
@@ -30,6 +32,8 @@ pub(super) struct Plan {
     /// Directives that stopped a conversion, and that the owner may choose to drop.
     pub(super) droppable: BTreeSet<&'static str>,
     pub(super) decisions: Vec<Decision>,
+    /// The names given to `--accept`.
+    pub(super) accepted: Vec<String>,
 }
 
 impl Plan {

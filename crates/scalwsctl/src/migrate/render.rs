@@ -22,8 +22,10 @@ pub(super) fn values(report: &Report) -> Result<String> {
 /// Renders YAML comments that list what the values do not cover.
 pub(super) fn missing_from_values(report: &Report) -> String {
     let remarks = report.settings.iter().filter(|remark| remark.result != Compatibility::Same);
-    let lines = remarks.map(|Remark { result, about, message }| format!("{}: {about}: {message}", word(*result)));
+    let lines = remarks.map(|Remark { result, about, message, .. }| format!("{}: {about}: {message}", word(*result)));
+    let proposed = report.decisions.iter().filter(|decision| decision.setting.is_some());
     lines
+        .chain(proposed.map(|Decision { about, question, .. }| format!("to decide: {about}: {question}")))
         .chain(report.unread.iter().map(|why| format!("not read: {why}")))
         .map(|line| wrapped("# ", "#   ", &line))
         .collect()
@@ -88,7 +90,7 @@ fn wrapped(first: &str, further: &str, text: &str) -> String {
 }
 
 fn remarks<'a>(remarks: impl IntoIterator<Item = &'a Remark>, indent: &str, paint: Paint) -> String {
-    let line = |Remark { result, about, message }: &Remark| {
+    let line = |Remark { result, about, message, .. }: &Remark| {
         wrapped(
             &format!("{indent}{}", label(*result, paint)),
             &format!("{indent}{:13}", ""),
@@ -167,6 +169,8 @@ fn summary(report: &Report) -> String {
     let open = [objects(Compatibility::NeedsDecision), settings(Compatibility::NeedsDecision)];
     let others = others
         .chain((open != [0, 0]).then(|| format!("need a decision: {} Ingresses, {} settings\n", open[0], open[1])));
+    let decisions = Vec::from_iter(report.decisions.iter().map(|decision| decision.about.as_str())).join(", ");
+    let others = others.chain((!decisions.is_empty()).then(|| format!("open decisions: {decisions}\n")));
     let in_releases = report.unrendered.iter().map(|release| release.ingresses).filter(|count| *count > 0);
     let count = in_releases.clone().sum::<usize>();
     let releases = in_releases.count();

@@ -14,7 +14,7 @@ use crate::exit_code::{FAILED, SUCCESS, UNKNOWN};
 pub(super) enum Compatibility {
     /// Traffic that was served or blocked no longer is, so action is required.
     Refused,
-    /// The owner must choose one of the options of a [`Decision`] first.
+    /// The owner must answer a [`Decision`] first. Whatever is neither converted nor known to be harmless gets this.
     NeedsDecision,
     /// Traffic is served, but clients or backends may notice a change.
     Differs,
@@ -29,15 +29,24 @@ pub(super) struct Remark {
     /// An annotation, a key, the name of a difference in the guide, or the reason of an Event.
     pub(super) about: String,
     pub(super) message: String,
+    /// The JSON pointer of the Helm value whose change answers the remark.
+    #[serde(skip)]
+    pub(super) setting: Option<String>,
 }
 
 impl Remark {
     pub(super) fn new(result: Compatibility, about: &str, message: impl Into<String>) -> Remark {
-        Remark { result, about: about.to_owned(), message: message.into() }
+        Remark { result, about: about.to_owned(), message: message.into(), setting: None }
+    }
+
+    /// Lets a change to the Helm value at `path` answer the remark.
+    pub(super) fn answered_by(self, path: &[&str]) -> Remark {
+        let escaped = path.iter().map(|name| format!("/{}", name.replace('~', "~0").replace('/', "~1")));
+        Remark { setting: Some(escaped.collect()), ..self }
     }
 }
 
-/// A question that only the owner can answer, because it affects security.
+/// A question that only the owner can answer, because it affects security. It fails the command.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Decision {
     /// A short name, such as `trusted-proxies`.
@@ -46,6 +55,9 @@ pub(super) struct Decision {
     /// Ingresses as `Ingress/namespace/name`. Empty if the decision affects the whole fleet.
     pub(super) affects: Vec<String>,
     pub(super) options: Vec<DecisionOption>,
+    /// The JSON pointer of the Helm value that holds the proposed answer. A change to it answers the question.
+    #[serde(skip)]
+    pub(super) setting: Option<String>,
 }
 
 /// One answer to a [`Decision`].
@@ -79,8 +91,15 @@ pub(super) struct IngressReport {
 
 impl IngressReport {
     pub(super) fn new(name: &translate::NamespacedName, remarks: BTreeSet<Remark>) -> IngressReport {
-        let worst = remarks.first().map(|remark| remark.result).filter(|worst| *worst != Compatibility::NotChecked);
-        IngressReport { reference: format!("Ingress/{name}"), result: worst.unwrap_or(Compatibility::Same), remarks }
+        let mut report = IngressReport { reference: format!("Ingress/{name}"), result: Compatibility::Same, remarks };
+        report.rate();
+        report
+    }
+
+    /// Updates `result`.
+    pub(super) fn rate(&mut self) {
+        let worst = self.remarks.first().map(|remark| remark.result);
+        self.result = worst.filter(|worst| *worst != Compatibility::NotChecked).unwrap_or(Compatibility::Same);
     }
 }
 
@@ -121,13 +140,16 @@ impl Report {
     }
 
     pub(super) fn keep_namespace(&mut self, namespace: &str) {
-        self.objects.retain(|object| object.reference.split('/').nth(1) == Some(namespace));
+        let is_in_it = |reference: &String| reference.split('/').nth(1) == Some(namespace);
+        self.objects.retain(|object| is_in_it(&object.reference));
+        self.decisions.retain(|decision| decision.affects.is_empty() || decision.affects.iter().any(is_in_it));
         self.count();
     }
 
     pub(super) fn exit_code(&self, strict: bool) -> u8 {
         match self.settings_exit_code(strict) {
             _ if self.objects.iter().any(|object| fails(object.result, strict)) => FAILED,
+            _ if !self.decisions.is_empty() => FAILED,
             // A mistyped class must not pass in CI.
             SUCCESS if self.objects.is_empty() => UNKNOWN,
             SUCCESS if self.unrendered.iter().any(|release| strict || release.ingresses > 0) => UNKNOWN,
@@ -136,7 +158,8 @@ impl Report {
     }
 
     pub(super) fn settings_exit_code(&self, strict: bool) -> u8 {
-        if self.settings.iter().any(|remark| fails(remark.result, strict)) {
+        let is_undecided = self.decisions.iter().any(|decision| decision.setting.is_some());
+        if is_undecided || self.settings.iter().any(|remark| fails(remark.result, strict)) {
             return FAILED;
         }
         if self.unread.is_empty() { SUCCESS } else { UNKNOWN }

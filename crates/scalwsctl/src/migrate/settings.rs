@@ -11,22 +11,24 @@ use translate::{NamespacedName, annotations};
 use super::inventory::{Inventory, named};
 use super::keys::{self, DIRECT, Syntax};
 use super::nginx::Nginx;
-use super::plan::FLEET;
 use super::report::Compatibility::{self, Differs, NeedsDecision, NotChecked, Refused, Same};
 use super::report::Remark;
-use super::user_agents;
+use super::{snippet, user_agents};
+use crate::client::cluster::list;
 
 const HEADERS: [(&str, &str); 2] = [("proxy-set-headers", "request"), ("add-headers", "response")];
 const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configmap"];
 
-/// Returns valid chart values and the remarks.
-pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remark>) {
+/// Returns valid chart values for a release in `namespace`, and the remarks.
+pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, namespace: &str) -> (Value, Vec<Remark>) {
     let mut converter =
         Converter { input: input(inventory, nginx), settings: json!({}), converted: Vec::new(), remarks: Vec::new() };
-    if nginx.config_map.is_none() {
+    if nginx.config_map.is_none() && converter.input.remove("--configmap").is_some() {
+        converter.remark(NeedsDecision, "--configmap", "its value is not NAMESPACE/NAME; pass --configmap to migrate");
+    } else if nginx.config_map.is_none() && nginx.workload.is_none() {
         converter.remark(NotChecked, "--configmap", "the ingress-nginx ConfigMap was not found; assuming defaults");
     }
-    if nginx.flags.is_empty() {
+    if nginx.workload.is_none() {
         let why = "the ingress-nginx workload was not found; the default certificate, default backend and TCP \
              services are unknown";
         converter.remark(NotChecked, "flags", why);
@@ -41,12 +43,19 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx) -> (Value, Vec<Remar
     converter.compression();
     converter.access_log();
     let tracing = converter.tracing();
-    converter.default_objects();
+    converter.default_objects(namespace);
     converter.headers(inventory);
     // `gateway::streams` converts these.
     converter.input.retain(|key, _| !STREAMS.contains(&key.as_str()));
+    let watched = nginx.watched_namespace();
+    if watched.is_some() {
+        converter.take("--watch-namespace", "controller.watchNamespaces");
+    }
     let (settings, remarks) = converter.finish();
     let mut values = json!({ "fleet": { "settings": settings } });
+    if let Some(watched) = watched {
+        values["controller"] = json!({ "watchNamespaces": [watched] });
+    }
     if let Some(tracing) = tracing {
         values["tracing"] = tracing;
     }
@@ -76,7 +85,8 @@ fn names_a_credential(text: &str) -> bool {
 
 fn url_has_a_credential(url: &str) -> bool {
     let mut parameters = url.split(['?', '&']).skip(1).filter_map(|parameter| parameter.split_once('='));
-    url.contains('@') || parameters.any(|(name, value)| names_a_credential(name) && !value.starts_with('$'))
+    let authority = url.split_once("//").map_or(url, |(_, rest)| rest).split(['/', '?']).next().unwrap_or_default();
+    authority.contains('@') || parameters.any(|(name, value)| names_a_credential(name) && !value.starts_with('$'))
 }
 
 struct Converter {
@@ -91,6 +101,12 @@ struct Converter {
 impl Converter {
     fn remark(&mut self, result: Compatibility, key: &str, message: impl Into<String>) {
         self.remarks.push(Remark::new(result, key, message));
+    }
+
+    /// Adds a remark that a change to the setting at `path` answers.
+    fn ask(&mut self, result: Compatibility, key: &str, path: &str, message: impl Into<String>) {
+        let path = Vec::from_iter(["fleet", "settings"].into_iter().chain(path.splitn(3, '.')));
+        self.remarks.push(Remark::new(result, key, message).answered_by(&path));
     }
 
     fn take(&mut self, key: &'static str, path: &'static str) -> Option<String> {
@@ -109,9 +125,10 @@ impl Converter {
         for &(key, path, form) in DIRECT {
             let Some(text) = self.take(key, path) else { continue };
             if key.starts_with("global-auth-") && url_has_a_credential(&text) {
-                self.remark(
+                self.ask(
                     Refused,
                     key,
+                    path,
                     format!("not printed because it may contain a credential; set {path} manually"),
                 );
                 continue;
@@ -149,22 +166,14 @@ impl Converter {
             self.remark(Differs, "use-proxy-protocol", message);
         }
         let key = if all_headers { "use-forwarded-headers" } else { "enable-real-ip" };
-        if proxy_protocol && all_headers {
-            self.remark(
-                Differs,
-                key,
-                format!(
-                    "forwarded headers are not trusted; if an HTTP proxy is in front of the load balancer, add \
-                     it to {TRUSTED}"
-                ),
-            );
-        } else if !proxy_protocol && (all_headers || address) {
+        // With the PROXY protocol, ingress-nginx reads the header only for `use-forwarded-headers`.
+        if all_headers || (address && !proxy_protocol) {
             if trusts_all {
                 let why = "ingress-nginx trusted every client (proxy-real-ip-cidr 0.0.0.0/0), so any client could \
                      bypass \
                  an allow list";
                 let fix = "to the CIDRs of your load balancers; until then the peer's address is the client address";
-                self.remark(NeedsDecision, key, format!("{why}; set {TRUSTED} {fix}"));
+                self.ask(NeedsDecision, key, TRUSTED, format!("{why}; set {TRUSTED} {fix}"));
             } else {
                 self.set(TRUSTED, Syntax::Texts.read(&peers));
             }
@@ -220,9 +229,10 @@ impl Converter {
         let Some(list) = self.take(KEY, PATH) else { return };
         match user_agents::regexes(&list) {
             Ok(regexes) => self.set(PATH, regexes),
-            Err(entry) => self.remark(
+            Err(entry) => self.ask(
                 Refused,
                 KEY,
+                PATH,
                 format!("not converted, so no user agent is blocked: {entry:?} is not one nginx map key; set {PATH}"),
             ),
         }
@@ -311,7 +321,8 @@ impl Converter {
         let ratio = self.take(RATIO, "tracing.sampleRatio").map_or(Ok(0.01), |ratio| ratio.parse::<f64>());
         let service = self.take("otel-service-name", "tracing.serviceName");
         if config::text::server_name(&host).is_err() || port.parse::<u16>().is_err() {
-            self.remark(Differs, HOST, "not converted: expected a host name and a port; set tracing.endpoint");
+            let message = "not converted: expected a host name and a port; set tracing.endpoint";
+            self.remarks.push(Remark::new(NeedsDecision, HOST, message).answered_by(&["tracing", "endpoint"]));
             return None;
         }
         self.remark(Differs, HOST, "now tracing.endpoint, to which the controllers also send traces of changes");
@@ -336,16 +347,16 @@ impl Converter {
         Some(tracing)
     }
 
-    fn default_objects(&mut self) {
+    fn default_objects(&mut self, namespace: &str) {
         let flag = "--default-ssl-certificate";
         let path = "tls.defaultCertificate";
         if let Some(name) = self.take(flag, path) {
-            if let Some(secret) = named(&name, FLEET.0).filter(|secret| &*secret.namespace != FLEET.0) {
+            if let Some(secret) = named(&name, namespace).filter(|secret| &*secret.namespace != namespace) {
                 let message = format!(
                     "now {path}; proxies serve a self-signed certificate until a ReferenceGrant in {0} allows it \
                      (--write \
                      creates one for a fleet in {1}; it needs the Gateway API's CRD). Keep namespace {0} and the Secret",
-                    secret.namespace, FLEET.0
+                    secret.namespace, namespace
                 );
                 self.remark(Differs, flag, message);
             }
@@ -355,38 +366,57 @@ impl Converter {
         let path = "defaultBackend.serviceName";
         if let Some(name) = self.take(flag, path) {
             self.set(path, name.rsplit('/').next());
-            let fix = "deploy it there, or create an ExternalName Service for";
-            self.remark(Differs, flag, format!("{path} must be in the fleet's namespace: {fix} {name}"));
+            if named(&name, "").is_none_or(|service| &*service.namespace != namespace) {
+                let message = format!(
+                    "{path} must be in {namespace}: deploy it there, or create an ExternalName Service for {name}"
+                );
+                self.ask(NeedsDecision, flag, path, message);
+            }
         }
-    }
-
-    fn config_map(&mut self, key: &str, inventory: &Inventory) -> BTreeMap<String, String> {
-        let Some(name) = self.input.remove(key) else { return BTreeMap::new() };
-        named(&name, "").and_then(|name| inventory.data(&name)).unwrap_or_else(|| {
-            self.remark(NotChecked, key, format!("ConfigMap {name} was not found and is not converted"));
-            BTreeMap::new()
-        })
     }
 
     fn headers(&mut self, inventory: &Inventory) {
         for (key, side) in HEADERS {
-            for (name, value) in self.config_map(key, inventory) {
-                let fault = if value.contains('$') {
-                    Some("its value contains an nginx variable".to_owned())
-                } else if side == "request" && names_a_credential(&name) {
-                    Some("it may be a credential; add it to headers.request manually".to_owned())
-                } else {
-                    remove_bad_settings(&mut json!({ "headers": { side: { &name: value } } })).pop().map(|bad| bad.why)
-                };
-                match fault {
-                    Some(why) => self.remark(Differs, key, format!("{name} is not converted: {why}")),
-                    None => {
-                        self.remark(Same, key, format!("{name} is now in headers.{side}"));
-                        self.settings["headers"][side][name] = value.into();
-                    }
+            let Some(name) = self.input.remove(key) else { continue };
+            let Some(headers) = inventory.referenced_data(&name) else {
+                let message = format!("ConfigMap {name} is unavailable, so its headers are not converted");
+                self.ask(NeedsDecision, key, &format!("headers.{side}"), message);
+                continue;
+            };
+            for (name, value) in headers {
+                match self.header(side, &name, &value) {
+                    Ok(outcome) => self.remark(Same, key, format!("{name} {outcome}")),
+                    // A backend may trust a request header because the proxy overwrote the client's.
+                    Err(why) => self.ask(
+                        if side == "request" { Refused } else { NeedsDecision },
+                        key,
+                        &format!("headers.{side}.{name}"),
+                        format!("{name} is not converted: {why}"),
+                    ),
                 }
             }
         }
+    }
+
+    /// Converts one header, and returns what became of it.
+    fn header(&mut self, side: &str, name: &str, value: &str) -> Result<String, String> {
+        let is_request = side == "request";
+        let Some(value) = snippet::convert_header(is_request, name, value)? else {
+            return Ok("is built in".to_owned());
+        };
+        if value.is_empty() && !is_request {
+            let hidden = list(&self.settings["headers"]["hide"]).iter().cloned().chain([name.into()]);
+            self.set("headers.hide", Vec::from_iter(hidden));
+            return Ok("is now in headers.hide".to_owned());
+        }
+        if is_request && names_a_credential(name) && !value.is_empty() && !value.starts_with('$') {
+            return Err("it may be a credential; add it to headers.request manually".to_owned());
+        }
+        if let Some(bad) = remove_bad_settings(&mut json!({ "headers": { side: { name: value } } })).pop() {
+            return Err(bad.why);
+        }
+        self.settings["headers"][side][name] = value.into();
+        Ok(format!("is now in headers.{side}"))
     }
 
     fn finish(mut self) -> (Value, Vec<Remark>) {
@@ -395,17 +425,17 @@ impl Converter {
         for bad in remove_bad_settings(&mut self.settings) {
             let field = bad.field.trim_start_matches("spec.settings.");
             let is_in_it = |path: &str| path == field || path.starts_with(&format!("{field}."));
-            let mut keys: Vec<&str> =
-                converted.iter().filter(|(_, path)| is_in_it(path)).map(|(key, _)| *key).collect();
-            keys.extend(keys.is_empty().then_some(field));
+            let mut keys: Vec<(&str, &str)> = converted.iter().copied().filter(|(_, path)| is_in_it(path)).collect();
+            keys.extend(keys.is_empty().then_some((field, field)));
             let instead = match field.split('.').fold(&defaults, |parent, name| &parent[name]) {
                 Value::Null => "it stays unset".to_owned(),
                 default => format!("the default {default} applies instead"),
             };
-            for key in keys {
-                self.remark(
-                    if bad.guards { Refused } else { Differs },
+            for (key, path) in keys {
+                self.ask(
+                    if bad.guards { Refused } else { NeedsDecision },
                     key,
+                    path,
                     format!("not converted to {field}: {}; {instead}", bad.why),
                 );
             }
@@ -418,12 +448,10 @@ impl Converter {
         for (key, value) in std::mem::take(&mut self.input) {
             match keys::unsupported(&key, &value) {
                 Some((result, why)) => self.remark(result, &key, why),
-                // The remaining flags only affect how the controller runs.
-                None if key.starts_with('-') => {}
                 None if annotations::entry(&key).is_some() => {
-                    self.remark(Differs, &key, "not converted: use the annotation of the same name")
+                    self.remark(NeedsDecision, &key, "not converted: use the annotation of the same name")
                 }
-                None => self.remark(Differs, &key, "not converted: no equivalent setting"),
+                None => self.remark(NeedsDecision, &key, "not converted: no equivalent setting"),
             }
         }
         (self.settings, self.remarks)

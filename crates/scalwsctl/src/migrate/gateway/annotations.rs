@@ -31,7 +31,7 @@ pub(super) fn not_carried_over(ingress: &NginxIngress, prefix: &str) -> Vec<Rema
     };
     let own = ingress.annotations.keys().filter(|name| !is_carried_over(name)).map(|name| {
         let is_harmless = entry(name).is_some_and(|entry| entry.treatment == Treatment::Harmless);
-        let result = if is_harmless { Compatibility::Same } else { Compatibility::Differs };
+        let result = if is_harmless { Compatibility::Same } else { Compatibility::NeedsDecision };
         Remark::new(result, name, "not carried over to the routes")
     });
     let is_foreign = |name: &&str| !BOOKKEEPING.iter().chain([&prefix]).any(|known| name.starts_with(known));
@@ -42,7 +42,7 @@ pub(super) fn not_carried_over(ingress: &NginxIngress, prefix: &str) -> Vec<Rema
         } else {
             "not carried over to the routes"
         };
-        Remark::new(Compatibility::Differs, name, message)
+        Remark::new(Compatibility::NeedsDecision, name, message)
     });
     own.chain(foreign).collect()
 }

@@ -8,6 +8,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use super::configuration::{Route, ingress_of};
 use super::handling::{Handling, Outcome, Request};
 use crate::migrate::report::{Compatibility, Remark};
+use crate::migrate::sample_paths;
 
 /// The topic of remarks on requests that get another response or backend.
 pub(super) const ROUTING: &str = "routing";
@@ -23,10 +24,7 @@ pub(super) fn requests<'a>(host: &str, routes: impl Iterator<Item = &'a Route<'a
             PathMatch::Regex(text) => LiteralPrefix::of(text).text,
         };
         let path = path.trim_end_matches('/');
-        let suffixes = ["", "/", "x", "/x", "/x/", "/1/x.png", "/x?q=1", ";x", "%2Fx", "//x"];
-        let mut targets = Vec::from(suffixes.map(|suffix| format!("{path}{suffix}")));
-        targets.extend([path.to_ascii_uppercase(), format!("{}/x", path.to_ascii_uppercase()), format!("/{path}/x")]);
-        all.extend(targets.into_iter().filter(|target| target.starts_with('/')).map(|target| (target, None)));
+        all.extend(sample_paths::around(path).into_iter().map(|target| (target, None)));
         if let Some(Action::Forward(forward)) = route.action.map(|route| &route.action) {
             for header in forward.options.canary.iter().flat_map(|canary| canary_headers(&canary.rule)) {
                 all.insert((format!("{path}/x"), Some(header)));

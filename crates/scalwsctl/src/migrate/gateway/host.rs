@@ -320,7 +320,7 @@ fn append(routes: &mut Vec<Vec<Value>>, rules: Vec<Value>) {
         // `ReplacePrefixMatch` allows only one match.
         let replaces_prefix = |filter: &Value| filter["urlRewrite"]["path"]["type"] == "ReplacePrefixMatch";
         let can_merge = |last: &&mut Value| {
-            ["filters", "backendRefs", "timeouts"].iter().all(|field| last[field] == rule[field])
+            ["filters", "backendRefs"].iter().all(|field| last[field] == rule[field])
                 && list(&last["matches"]).len() < MATCHES_MAX
                 && !list(&rule["filters"]).iter().any(replaces_prefix)
         };

@@ -41,7 +41,7 @@ const GATEWAY: &str = "gateway";
 const ALL_ROUTES: &str = "routes stream request bodies, are not retried after a timeout, and keep a trailing slash \
      when \
     they redirect to HTTPS; an ambiguous spelling of a path with a redirect or rewrite may get 400; the fleet's defaults \
-    for timeouts, buffers, load balancing and error pages do not apply to routes";
+    for other timeouts than for reading, buffers, load balancing and error pages do not apply to routes";
 
 /// Replaces the Ingresses of `plan` with Gateways, routes and RoutePolicies, except where that is not safe.
 pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acme: bool) -> Result<()> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use config::{
     Action, BODY_BYTES_DEFAULT, Canary, CanaryHeader, CertificateName, ForwardAction, HeaderChanges, PathMatch, Piece,
-    PolicyBody, PoolName, RouteAction, Share,
+    PolicyBody, PoolName, RouteAction, Setting, Share,
 };
 use serde_json::{Value, json};
 use translate::annotations::POLICY;
@@ -21,8 +21,6 @@ use crate::client::cluster::list;
 const HEADERS_MAX: usize = 16;
 /// The limit of `BackendRef.weight`.
 const WEIGHT_MAX: u32 = 1_000_000;
-/// The timeout between two reads on a route without `timeouts`.
-const IDLE_MS: u64 = 60_000;
 
 /// Builds the rules of one host.
 pub(super) struct RuleBuilder<'a> {
@@ -78,7 +76,6 @@ impl RuleBuilder<'_> {
         filters.extend(request_filters(path, forward)?);
         rule["filters"] = filters.into();
         rule["backendRefs"] = json!([self.backend(ingress, main)?]);
-        rule["timeouts"] = self.timeouts(ingress, forward);
         let rule = without_empty(rule);
         match &forward.options.canary {
             Some(canary) => self.canary(ingress, rule, canary),
@@ -86,7 +83,7 @@ impl RuleBuilder<'_> {
         }
     }
 
-    /// Returns the filters for the RoutePolicies that the Ingress names, and then for the one of its annotations.
+    /// Returns the filters for the read timeout, the RoutePolicies that the Ingress names, and its other annotations.
     fn policies(&mut self, ingress: &NamespacedName, route: &RouteAction) -> Result<Vec<Value>, String> {
         let configuration = self.input.configuration;
         let of_kind = |kind| route.policies.iter().filter(move |name| configuration.is_policy_of(name, kind));
@@ -94,7 +91,7 @@ impl RuleBuilder<'_> {
         // A policy that has only `authRequestHeaders` is not among those of the route, so this reads the annotation.
         let named = self.input.ingresses.get(ingress).and_then(|one| one.object.metadata.annotations.get(POLICY));
         let names = named.unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty());
-        let attached = Vec::from_iter(names.filter_map(|name| self.specs.get(&id(name))));
+        let attached = Vec::from_iter(names.clone().filter_map(|name| self.specs.get(&id(name))));
         let none = PolicyBody::default();
         let body = of_kind(ObjectKind::Ingress).find_map(|name| configuration.policy(name)).unwrap_or(&none);
         let mut spec = policy::access(self.input, ingress, body, &attached)?;
@@ -107,7 +104,8 @@ impl RuleBuilder<'_> {
                            credentials, * in a list of methods or headers allows all";
             self.output.differs(ingress, "enable-cors", message);
         }
-        let mut filters = Vec::from_iter(of_kind(ObjectKind::RoutePolicy).map(|name| extension_ref(&name.name)));
+        let mut filters = Vec::from_iter(self.read_timeout(ingress, route));
+        filters.extend(names.map(extension_ref));
         let spec = without_empty(spec);
         if spec != json!({}) {
             filters.push(self.add_policy(ingress, &format!("{}-annotations", ingress.name), spec));
@@ -153,13 +151,18 @@ impl RuleBuilder<'_> {
         Ok(reference)
     }
 
-    /// A route has no timeout between reads, and one for the whole request would end WebSockets and downloads.
-    fn timeouts(&mut self, ingress: &NamespacedName, forward: &ForwardAction) -> Value {
-        let Some(idle_ms) = forward.timeouts.idle_ms else { return Value::Null };
-        let effect = if idle_ms > IDLE_MS { "the timeout is turned off" } else { "the default of 60 s applies" };
-        let message = format!("a route cannot have a read timeout of {} s, so {effect}", idle_ms / 1000);
-        self.output.differs(ingress, "proxy-read-timeout", message);
-        if idle_ms > IDLE_MS { json!({ "request": "0s" }) } else { Value::Null }
+    /// Returns the filter for `proxy-read-timeout` or the fleet's default for it. It must come first, to win over the
+    /// policies that the Ingress names.
+    fn read_timeout(&mut self, ingress: &NamespacedName, route: &RouteAction) -> Option<Value> {
+        let Action::Forward(forward) = &route.action else { return None };
+        let source = route.sources.iter().find(|source| source.settings.contains(&Setting::IdleTimeout));
+        let idle_ms = match source {
+            Some(source) if source.policy.is_some() => return None,
+            Some(_) => forward.timeouts.idle_ms.unwrap_or(config::Timeouts::IDLE_MS),
+            None => forward.timeouts.idle_ms?,
+        };
+        let spec = json!({ "timeouts": { "idleSeconds": idle_ms / 1000 } });
+        Some(self.add_policy(ingress, &format!("{}-timeouts", ingress.name), spec))
     }
 
     /// Returns a copy of `rule` for each header and cookie that selects a backend, and then the weighted rule.

@@ -27,6 +27,8 @@ struct Stream {
     port: u16,
     service: NamespacedName,
     service_port: u16,
+    /// Whether the backend expects a PROXY protocol header.
+    sends_proxy_protocol: bool,
     /// What changes for clients, as the end of a remark.
     caveats: Vec<&'static str>,
 }
@@ -37,12 +39,13 @@ pub(in crate::migrate) fn streams(inventory: &Inventory, nginx: &Nginx, plan: &m
     let settings: ProxySettings = serde_json::from_value(plan.values["fleet"]["settings"].clone()).unwrap_or_default();
     let mut ports = Vec::new();
     for (flag, protocol, kind) in PROTOCOLS {
-        let Some(name) = nginx.flags.get(flag).and_then(|name| named(name, "")) else { continue };
-        if inventory.is_unavailable(&ObjectId::new(ObjectKind::ConfigMap, name.clone())) {
+        let Some(name) = nginx.flags.get(flag).filter(|name| !name.is_empty()) else { continue };
+        let Some(data) = inventory.referenced_data(name) else {
             let message = format!("ConfigMap {name} is unavailable, so its ports are not converted");
-            plan.settings.push(Remark::new(Compatibility::NotChecked, flag, message));
-        }
-        for (key, value) in inventory.data(&name).unwrap_or_default() {
+            plan.settings.push(Remark::new(Compatibility::NeedsDecision, flag, message));
+            continue;
+        };
+        for (key, value) in data {
             let stream = match parse(inventory, &settings, protocol, &key, &value) {
                 Ok(_) if ports.len() == PORTS_MAX => Err(format!("a fleet has at most {PORTS_MAX} extra ports")),
                 parsed => parsed,
@@ -88,12 +91,6 @@ fn parse(
     let [service, service_port, flags @ ..] = &parts[..] else { return Err(syntax()) };
     let service = named(service, "").ok_or_else(syntax)?;
     let has_flag = |index: usize| is_tcp && flags.get(index).is_some_and(|flag| flag.eq_ignore_ascii_case("PROXY"));
-    if has_flag(1) {
-        return Err(
-            "the proxies cannot send a PROXY protocol header to a backend; expose it with a LoadBalancer Service"
-                .to_owned(),
-        );
-    }
     if has_flag(0) && settings.proxy_protocol_source_ranges.is_empty() {
         return Err(
             "it expects a PROXY protocol header; set fleet.settings.proxyProtocolSourceRanges, which applies to all \
@@ -108,8 +105,9 @@ fn parse(
         ));
     }
     let object = inventory.get(&ObjectId::new(ObjectKind::Service, service.clone())).unwrap_or(&Value::Null);
-    if object["spec"]["type"] == "ExternalName" {
-        return Err(format!("Service {service} has type ExternalName, which routes cannot use"));
+    let may_be_external = is_tcp && settings.tenancy.external_names.contains(&service.namespace);
+    if object["spec"]["type"] == "ExternalName" && !may_be_external {
+        return Err(format!("Service {service} has type ExternalName, which needs TCP and tenancy.externalNames"));
     }
     let by_name = || {
         let declared = list(&object["spec"]["ports"]).iter().find(|port| text(&port["name"]) == *service_port)?;
@@ -124,10 +122,16 @@ fn parse(
         ),
         settings.has_address_lists().then_some("; the fleet's allow and deny lists now apply to it"),
     ];
-    Ok(Stream { port, service, service_port, caveats: caveats.into_iter().flatten().collect() })
+    Ok(Stream {
+        port,
+        service,
+        service_port,
+        sends_proxy_protocol: has_flag(1),
+        caveats: caveats.into_iter().flatten().collect(),
+    })
 }
 
-fn objects(stream: &Stream, protocol: &str, kind: ObjectKind) -> [Value; 2] {
+fn objects(stream: &Stream, protocol: &str, kind: ObjectKind) -> Vec<Value> {
     let listener = protocol.to_ascii_lowercase();
     let key = NamespacedName::new(&stream.service.namespace, format!("{listener}-{}", stream.port));
     let gateway = json!({
@@ -138,5 +142,12 @@ fn objects(stream: &Stream, protocol: &str, kind: ObjectKind) -> [Value; 2] {
         "parentRefs": [{ "name": key.name, "sectionName": listener }],
         "rules": [{ "backendRefs": [{ "name": stream.service.name, "port": stream.service_port }] }],
     });
-    [manifest(&ObjectId::new(ObjectKind::Gateway, key.clone()), gateway), manifest(&ObjectId::new(kind, key), route)]
+    let object = |kind, spec| manifest(&ObjectId::new(kind, key.clone()), spec);
+    let mut objects = Vec::new();
+    if stream.sends_proxy_protocol {
+        let target = json!({ "group": gateway_types::GROUP, "kind": kind.as_str(), "name": key.name });
+        objects.push(object(ObjectKind::RoutePolicy, json!({ "targetRefs": [target], "backendProxyProtocol": "V1" })));
+    }
+    objects.extend([object(ObjectKind::Gateway, gateway), object(kind, route)]);
+    objects
 }

@@ -88,7 +88,7 @@ fn convert(objects: &[Value]) -> Converted {
         }));
     }
     let nginx = Nginx::find(&inventory, &MigrateArguments::default()).unwrap();
-    let (values, settings) = settings::convert(&inventory, &nginx);
+    let (values, settings) = settings::convert(&inventory, &nginx, FLEET.0);
     let mut plan = Plan { values, settings, ..Plan::default() };
     let resources = |plan: &Plan| {
         let settings = serde_json::from_value(plan.values["fleet"]["settings"].clone()).unwrap();
@@ -530,7 +530,7 @@ fn annotations_without_an_equivalent_are_reported() {
     let ignored = entries().filter(|entry| matches!(entry.treatment, Treatment::Ignored | Treatment::Harmless));
     let mut annotations =
         Vec::from_iter(ignored.map(|entry| (entry.name, "1")).filter(|(name, _)| !name.starts_with("auth-")));
-    annotations.extend([("affinity", "cookie"), ("mirror-target", "http://copy.test/"), ("proxy-read-timeout", "600")]);
+    annotations.extend([("affinity", "cookie"), ("mirror-target", "http://copy.test/")]);
     let mut ingress = at("a/web", "/", &annotations);
     ingress["metadata"]["annotations"]["cert-manager.io/issuer"] = json!("ca");
     let converted = convert(&[ingress]);
@@ -542,7 +542,7 @@ fn annotations_without_an_equivalent_are_reported() {
 #[test]
 fn tcp_and_udp_services_become_ports_and_routes_unless_they_cannot_work() {
     let refused = json!({
-        "443": "a/s0:80", "1": "a/s0:80::PROXY", "2": "a/s0:80:PROXY", "3": "a/unknown:named", "4": "s0", "x": "a/s0:80",
+        "443": "a/s0:80", "2": "a/s0:80:PROXY", "3": "a/unknown:named", "4": "s0", "x": "a/s0:80",
     });
     let mut tcp = refused.clone();
     (tcp["53"], tcp["5432"]) = (json!("a/s1:80"), json!("b/s0:http"));
@@ -568,4 +568,36 @@ fn a_port_that_expects_the_proxy_protocol_is_converted_if_the_fleet_accepts_it()
     let remarks = converted.plan.settings.iter().filter(|remark| remark.about == "--tcp-services-configmap");
     let remarks = Vec::from_iter(remarks.map(|remark| (remark.result, remark.message.contains("must now send"))));
     assert_eq!(remarks, [(Compatibility::Differs, false), (Compatibility::Differs, true)]);
+}
+
+impl Converted {
+    /// Returns the setting `name` of a request as `explain` shows it.
+    fn setting(&self, url: &str, name: &str) -> String {
+        let steps = explain(&self.after, &request(url)).steps;
+        steps.into_iter().filter(|step| step.name == name).map(|step| step.detail).collect()
+    }
+}
+
+#[test]
+fn a_port_that_sends_the_proxy_protocol_still_does() {
+    let tcp = config_map("tcp", json!({"1": "a/s0:80::PROXY", "2": "a/s0:80"}));
+    let converted = convert(&[controller(&["--tcp-services-configmap=old/tcp"]), tcp]);
+    assert!(converted.setting("tcp://h:1", "PROXY protocol").starts_with("V1"));
+    assert_eq!(converted.setting("tcp://h:2", "PROXY protocol"), "");
+}
+
+#[test]
+fn routes_keep_the_forwarding_settings_of_policies_and_the_read_timeout_that_overrides_them() {
+    let policy = json!({
+        "apiVersion": "scalws.io/v1alpha1", "kind": "RoutePolicy", "metadata": {"namespace": "a", "name": "slow"},
+        "spec": {"timeouts": {"connectSeconds": 9, "idleSeconds": 30}},
+    });
+    for (annotations, idle) in [(&[][..], "30000 ms"), (&[("proxy-read-timeout", "60")], "60000 ms")] {
+        let mut ingress = at("a/web", "/", annotations);
+        ingress["metadata"]["annotations"]["scalws.io/policy"] = json!("slow");
+        let converted = convert(&[policy.clone(), ingress]);
+        assert!(converted.kinds().contains("HTTPRoute"), "{}", converted.said("gateway"));
+        assert!(converted.setting("http://h.test/", "connect").starts_with("9000 ms"));
+        assert!(converted.setting("http://h.test/", "idle").starts_with(idle), "{annotations:?}");
+    }
 }

@@ -1,4 +1,4 @@
-//! Converts the snippets of the ConfigMap that only set constant response headers, or have no effect.
+//! Converts the snippets of the ConfigMap that only set response headers, or have no effect.
 
 use serde_json::json;
 
@@ -28,9 +28,8 @@ pub(in crate::migrate) fn convert(inventory: &Inventory, nginx: &Nginx, omitted:
 
 fn convert_one(key: &str, text: &str, scope: Scope<'_>, plan: &mut Plan) -> Converted<()> {
     let conversion = blocks::convert(text, scope)?;
-    let has_variables = conversion.response_headers.iter().any(|header| header.value.contains('$'));
-    if conversion.responds() || !conversion.request_headers.is_empty() || has_variables {
-        let why = "the fleet has only constant response headers, blockedSourceRanges and blockedUserAgents; attach a \
+    if conversion.responds() || !conversion.request_headers.is_empty() {
+        let why = "the fleet has only headers, blockedSourceRanges and blockedUserAgents; attach a \
                    RoutePolicy to each Ingress for the rest";
         return Err(Unsupported(why.to_owned()));
     }

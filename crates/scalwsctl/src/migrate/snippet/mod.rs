@@ -8,6 +8,7 @@ mod blocks;
 mod conditions;
 mod config_map;
 mod conversion;
+mod fleet_headers;
 mod headers;
 mod hosts;
 mod ingresses;
@@ -20,4 +21,5 @@ mod tests;
 mod variables;
 
 pub(super) use config_map::convert as convert_config_map;
+pub(super) use fleet_headers::convert as convert_header;
 pub(super) use ingresses::convert as convert_ingresses;

@@ -279,7 +279,7 @@ fn an_ingress_without_paths_is_converted_if_its_snippet_responds_to_every_reques
 fn config_map_snippets_become_fleet_headers() {
     let headers = "more_set_headers 'X-A: b'; proxy_hide_header X-Powered-By;";
     let data = json!({"server-snippet": headers, "http-snippet": "map $a $b { default 0; }"});
-    let report = written(&[one(&[]), config_map(data)]).report;
+    let report = Output::of(&[one(&[]), config_map(data)], &MigrateArguments::default()).report;
     assert_eq!(
         report.values["fleet"]["settings"]["headers"],
         json!({"hide": ["X-Powered-By"], "response": {"X-A": "b"}})
@@ -300,14 +300,15 @@ fn pasting_the_lines_of_the_decisions_resolves_them() {
     let Output { report, .. } = written(&input);
     assert_eq!((report.objects[0].result, report.exit_code(false)), (NeedsDecision, 1), "{:?}", report.objects);
     let topics = Vec::from_iter(report.decisions.iter().map(|decision| decision.about.as_str()));
-    assert_eq!(topics, ["trusted-proxies", "backend-tls", "external-names"]);
+    assert_eq!(topics, ["trusted-proxies", "backend-tls", "external-names", "not-converted"]);
     let documents = |decision: usize, option: usize| {
         let lines = report.decisions[decision].options[option].lines.replace("CIDR, CIDR", "192.0.2.0/24");
         Vec::from_iter(manifests::values(lines.as_bytes()).into_iter().map(Result::unwrap))
     };
     let (trusted, unverified) = (documents(0, 0), documents(1, 2));
     let mut settings = report.values["fleet"]["settings"].clone();
-    assert_eq!(settings["tenancy"], documents(2, 0)[0]["fleet"]["settings"]["tenancy"]);
+    let flags = report.decisions[2..].iter().flat_map(|decision| decision.options[0].lines.lines());
+    let accept = flags.map(|flag| flag.strip_prefix("--accept ").unwrap().to_owned()).collect();
     settings["forwarded"] = trusted[0]["fleet"]["settings"]["forwarded"].clone();
     let extend = |to: &mut Value, from: &Value| to.as_object_mut().unwrap().extend(from.as_object().unwrap().clone());
     extend(&mut settings["tenancy"], &unverified[1]["fleet"]["settings"]["tenancy"]);
@@ -317,7 +318,9 @@ fn pasting_the_lines_of_the_decisions_resolves_them() {
         inventory.add(object);
     }
     let nginx = Nginx::find(&inventory, &writing()).unwrap();
-    let report = assess(&inventory, &nginx, &convert(&inventory, &nginx, &writing(), Some(settings)), false).unwrap();
+    let values = json!({"fleet": {"settings": settings}});
+    let plan = convert(&inventory, &nginx, &MigrateArguments { accept, ..writing() }, Some(values));
+    let report = assess(&inventory, &nginx, &plan, false).unwrap();
     assert_eq!((report.exit_code(false), report.decisions.len()), (0, 0), "{report:?}");
 }
 

@@ -259,7 +259,8 @@ fn configuration(sites: &[Site], pods: &Pods) -> String {
 fn migrated(fixture: &IngressFixture, mut all: Vec<Value>) -> Result<Vec<Value>> {
     let (input, out) = (fixture.path("input.json"), fixture.path("out"));
     fs::write(&input, json!({"apiVersion": "v1", "kind": "List", "items": all}).to_string())?;
-    let output = scalwsctl(["migrate", &input.to_string_lossy(), "--write", &out.to_string_lossy()])?;
+    let accept = "--accept=response-headers,login-services";
+    let output = scalwsctl(["migrate", &input.to_string_lossy(), "--write", &out.to_string_lossy(), accept])?;
     ensure!(output.status.success(), "{}{}", String::from_utf8_lossy(&output.stdout), stderr(&output));
     for object in manifests::values(&fs::read(out.join("manifests/shop.yaml"))?) {
         let object = object?;

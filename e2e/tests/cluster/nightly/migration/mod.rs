@@ -2,6 +2,7 @@
 //! trial, cut-over, rollback and clean-up.
 
 mod nginx;
+mod verify;
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -187,7 +188,9 @@ fn the_guide_migrates_an_ingress_with_snippets_and_rolls_back_without_downtime()
     ensure!(report.contains("1 refused"), "{report}");
     let report = shell.run("kubectl -n shop get ingress -o yaml | scalwsctl migrate -", 1)?;
     ensure!(report.contains("1 work the same"), "{report}");
-    shell.follow(&["migrate --cluster --write", "helm install scalws-crds"])?;
+    // This nginx runs outside the cluster, so it has neither a workload nor a Service.
+    shell.run(&format!("{} --accept flags,service,response-headers", command("migrate --cluster --write")?), 0)?;
+    shell.follow(&["helm install scalws-crds"])?;
     release.plane.wait_for_crds()?;
     let install = command("helm install scalws ")?.replace("YOUR-REGISTRY", "localhost");
     shell.run(&format!("{install} --set controller.replicas=1,fleet.replicas=1"), 0)?;

@@ -1,19 +1,23 @@
 //! Tests the migration report on in-memory objects.
 
+mod completeness;
+mod input;
+
 use serde_json::{Value, json};
 use translate::annotations::{Treatment, entries, entry};
 use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::differences::{GLOBAL, PER_INGRESS};
-use super::report::Compatibility::{self, Differs, NotChecked, Refused, Same};
+use super::dry_run::DISPENSABLE;
+use super::report::Compatibility::{self, Differs, NeedsDecision, NotChecked, Refused, Same};
 use super::report::Report;
 use super::{Inventory, MigrateArguments, Nginx, render};
 use crate::output::Paint;
 
-const GUIDE: &str = include_str!("../../../../docs/guides/migrate-from-ingress-nginx.md");
+pub(super) const GUIDE: &str = include_str!("../../../../../docs/guides/migrate-from-ingress-nginx.md");
 
 /// `at` is a host with a path.
-fn ingress(name: &str, at: &str, annotations: &[(&str, &str)]) -> Value {
+pub(super) fn ingress(name: &str, at: &str, annotations: &[(&str, &str)]) -> Value {
     let ((namespace, name), (host, path)) = (name.split_once('/').unwrap(), at.split_at(at.find('/').unwrap()));
     let annotations = Value::from_iter(
         annotations.iter().map(|(name, value)| (format!("nginx.ingress.kubernetes.io/{name}"), *value)),
@@ -39,16 +43,16 @@ fn with(mut ingress: Value, field: &str, value: Value) -> Value {
     ingress
 }
 
-fn config_map(name: &str, data: Value) -> Value {
+pub(super) fn config_map(name: &str, data: Value) -> Value {
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": "old", "name": name}, "data": data})
 }
 
-fn workload(name: &str, flags: &str) -> Value {
+pub(super) fn workload(name: &str, flags: &str) -> Value {
     let args = Vec::from_iter(["/nginx-ingress-controller"].into_iter().chain(flags.split_whitespace()));
     json!({"kind": "Deployment", "metadata": {"namespace": "old", "name": name}, "spec": {"template": {"spec": {"containers": [{"args": args}]}}}})
 }
 
-fn inventory(objects: &[Value]) -> Inventory {
+pub(super) fn inventory(objects: &[Value]) -> Inventory {
     let mut inventory = Inventory::default();
     for object in objects.iter() {
         inventory.add(object.clone());
@@ -62,6 +66,7 @@ fn assess(inventory: &Inventory, overrides: Option<Value>) -> Report {
 
 fn assess_with(inventory: &Inventory, arguments: &MigrateArguments, overrides: Option<Value>, acme: bool) -> Report {
     let nginx = Nginx::find(inventory, arguments).unwrap();
+    let overrides = overrides.map(|settings| json!({"fleet": {"settings": settings}}));
     super::assess(inventory, &nginx, &super::convert(inventory, &nginx, arguments, overrides), acme).unwrap()
 }
 
@@ -73,7 +78,7 @@ fn of_keys(data: Value) -> Report {
     report(&[config_map("ingress-nginx-controller", data), one(&[])])
 }
 
-fn text(report: &Report, wide: bool) -> String {
+pub(super) fn text(report: &Report, wide: bool) -> String {
     render::text(report, &render::values(report).unwrap(), wide, Paint::plain())
 }
 
@@ -113,7 +118,8 @@ fn every_warning_refusal_and_difference_of_the_table_appears() {
             Treatment::Supported(_) if entry.difference.is_empty() => continue,
             Treatment::Supported(_) => (None, entry.difference),
             Treatment::Harmless => (Some(Same), entry.meaning),
-            Treatment::Ignored => (Some(Differs), entry.meaning),
+            Treatment::Ignored if DISPENSABLE.contains(&entry.name) => (Some(Differs), entry.meaning),
+            Treatment::Ignored => (Some(NeedsDecision), entry.meaning),
             Treatment::Snippet if ["auth-snippet", "configuration-snippet", "server-snippet"].contains(&entry.name) => {
                 continue;
             }
@@ -135,7 +141,7 @@ fn an_inapplicable_difference_is_not_reported() {
         ("backend-protocol", "HTTP"),
         ("backend-protocol", "grpc"),
         ("enable-cors", "false"),
-        ("auth-url", "http://auth.test/"),
+        ("auth-url", "http://auth.a.svc/"),
     ] {
         let report = report(&[one(&[input]), ingress("a/two", "h.test/two", &[])]);
         assert_eq!((reported(&report, input.0), report.exit_code(true)), (None, 0), "{}", text(&report, true));
@@ -245,7 +251,7 @@ fn every_documented_key_is_converted_to_its_setting() {
         client-header-timeout=10 client-body-timeout=10 large-client-header-buffers=4,32k proxy-buffer-size=128k \
         block-user-agents=~*bot use-gzip=true enable-brotli=true gzip-types=text/css brotli-types=text/css gzip-min-length=9 \
         brotli-min-length=9";
-    let flags = "--configmap=$(POD_NAMESPACE)/own --annotations-prefix x.test --default-ssl-certificate=old/all --default-backend-service=old/pages";
+    let flags = "--configmap=$(POD_NAMESPACE)/own --annotations-prefix x.test --default-ssl-certificate=old/all --default-backend-service=scalws-system/pages";
     let data = Value::from_iter(input.split(' ').map(|pair| pair.split_once('=').unwrap()));
     let report =
         report(&[workload("w", flags), config_map("own", data), config_map("more", json!({"X-A": "a"})), one(&[])]);
@@ -280,18 +286,18 @@ fn every_documented_key_is_converted_to_its_setting() {
 #[test]
 fn unconverted_keys_are_reported_and_security_keys_fail() {
     for (key, value, result) in [
-        ("use-forwarded-headers", "true", Compatibility::NeedsDecision),
+        ("use-forwarded-headers", "true", NeedsDecision),
         ("whitelist-source-range", "10.0.0.0/8,office", Refused),
         ("block-user-agents", "bot", Same),
         ("block-user-agents", "~bot(?!ok)", Refused),
         ("http-snippet", "x", Refused),
         ("enable-modsecurity", "true", Refused),
         ("enable-modsecurity", "false", Same),
-        ("proxy-read-timeout", "60s", Differs),
+        ("proxy-read-timeout", "60s", NeedsDecision),
         ("use-gzip", "true", Same),
-        ("otlp-collector-host", "me:secret@otel", Differs),
+        ("otlp-collector-host", "me:secret@otel", NeedsDecision),
         ("otel-sampler", "AlwaysOff", Same),
-        ("of-tomorrow", "1", Differs),
+        ("of-tomorrow", "1", NeedsDecision),
         ("worker-processes", "4", Same),
     ] {
         let report = of_keys(json!({key: value}));
@@ -357,9 +363,9 @@ fn secrets_in_other_namespaces_get_grants_unless_ingress_nginx_refused_them() {
         (json!(names), reported(&assess_with(&inventory, &arguments, None, false), "auth-tls-secret"))
     };
     assert_eq!(convert(json!({}), false), (json!([]), Some(Refused)));
-    assert_eq!(convert(json!({}), true), (json!(["proxyfleet.scalws.all", "ingress.a.clients"]), Some(Differs)));
+    assert_eq!(convert(json!({}), true), (json!(["proxyfleet.scalws-system.all", "ingress.a.clients"]), Some(Differs)));
     let refusing = json!({"allow-cross-namespace-resources": "false"});
-    assert_eq!(convert(refusing, true), (json!(["proxyfleet.scalws.all"]), Some(Refused)));
+    assert_eq!(convert(refusing, true), (json!(["proxyfleet.scalws-system.all"]), Some(Refused)));
 }
 
 #[test]

@@ -5,9 +5,9 @@ use std::path::Path;
 use serde_json::json;
 use translate::ObjectKind;
 
-use super::report::Compatibility::{self, Differs, NeedsDecision, Same};
-use super::report::Report;
-use super::{Inventory, MigrateArguments, Nginx, render};
+use crate::migrate::report::Compatibility::{self, Differs, NeedsDecision, Same};
+use crate::migrate::report::Report;
+use crate::migrate::{Inventory, MigrateArguments, Nginx, render};
 use crate::output::Paint;
 
 const FLUX: &str = "
@@ -35,7 +35,9 @@ fn assess(manifests: &str, values: Option<serde_json::Value>) -> Report {
     let inventory = Inventory::from_bytes("all.yaml", manifests.as_bytes());
     let arguments = MigrateArguments::default();
     let nginx = Nginx::find(&inventory, &arguments).unwrap();
-    super::assess(&inventory, &nginx, &super::convert(&inventory, &nginx, &arguments, values), false).unwrap()
+    let values = values.map(|settings| json!({"fleet": {"settings": settings}}));
+    crate::migrate::assess(&inventory, &nginx, &crate::migrate::convert(&inventory, &nginx, &arguments, values), false)
+        .unwrap()
 }
 
 /// `annotations` and `spec` are YAML flow mappings without braces.
@@ -120,6 +122,12 @@ spec:
       ingressClassResource: {name: public, controllerValue: k8s.io/public}
       config: {proxy-body-size: 2m, hsts: false}
       addHeaders: {X-Team: a}
+      scope: {enabled: true}
+      hostPort: {enabled: true}
+      service:
+        loadBalancerSourceRanges: [10.0.0.0/8]
+        ofTomorrow: 1
+        internal: {enabled: true, annotations: {lb.test/internal: true}, ports: {https: 8443}}
       extraArgs: {default-ssl-certificate: net/wildcard}
 ";
     let report = assess(release, None);
@@ -131,6 +139,13 @@ spec:
     for flag in ["--tcp-services-configmap", "--default-ssl-certificate"] {
         assert!(report.settings.iter().any(|remark| remark.about == flag), "{flag}: {}", text(&report));
     }
+    let service = &report.values["fleet"]["service"];
+    assert_eq!(service["loadBalancerSourceRanges"], json!(["10.0.0.0/8"]));
+    assert_eq!(service["internal"]["annotations"], json!({"lb.test/internal": "true"}));
+    assert_eq!(service["internal"]["ports"], json!({"http": 80, "https": 8443}));
+    assert_eq!(report.values["controller"]["watchNamespaces"], json!(["net"]));
+    let open = report.settings.iter().filter(|remark| remark.result == NeedsDecision).map(|remark| &remark.about);
+    assert_eq!(Vec::from_iter(open), ["hostPort", "service.internal.loadBalancerSourceRanges", "service.ofTomorrow"]);
     let partial = assess(&format!("{release}  valuesFrom: [{{kind: Secret, name: more}}]\n"), None);
     assert!(partial.unread[0].starts_with("HelmRelease/net/edge "), "{:?}", partial.unread);
 }
@@ -167,7 +182,8 @@ fn a_login_service_outside_the_namespace_is_allowed_in_the_values() {
         let manifest = ingress(&format!("auth-url: 'http://{host}/auth'"), "");
         let report = assess(&manifest, None);
         assert_eq!(report.values["fleet"]["settings"]["tenancy"]["subrequestTargets"], entries, "{host}");
-        assert_eq!(report.exit_code(false), 0, "{host}");
+        let is_served = report.objects[0].result >= Differs;
+        assert_eq!((is_served, report.exit_code(false)), (true, u8::from(!entries.is_null())), "{host}");
     }
     let manifest = ingress("auth-url: 'http://login.sso.svc/'", "");
     assert_eq!(assess(&manifest, Some(json!({}))).exit_code(false), 1);
@@ -191,17 +207,17 @@ fn backend_tls_is_not_reported_for_passthrough() {
 }
 
 #[test]
-fn an_annotation_that_ingress_nginx_ignores_is_not_a_difference() {
+fn an_unknown_annotation_needs_a_decision_and_a_harmless_one_does_not() {
     let (result, _, shown) = outcome("set-real-ip-from: 10.0.0.0/8, proxy-body-siz: 1m", "");
-    assert_eq!(result, Same, "{shown}");
+    assert_eq!(result, NeedsDecision, "{shown}");
     assert!(
-        shown.contains("ingress-nginx ignores it too") && shown.contains("did you mean proxy-body-size"),
+        shown.contains("ingress-nginx 1.15 ignores it too") && shown.contains("did you mean proxy-body-size"),
         "{shown}"
     );
     let (result, _, shown) = outcome("session-cookie-hash: sha1", "");
     assert!(result == Same && !shown.contains("session-cookie-path"), "{shown}");
     // Older releases implemented this one.
-    assert_eq!(outcome("global-rate-limit: '10'", "").0, Differs);
+    assert_eq!(outcome("global-rate-limit: '10'", "").0, NeedsDecision);
 }
 
 #[test]
