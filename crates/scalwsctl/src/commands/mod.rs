@@ -8,6 +8,7 @@ mod crds;
 mod diff;
 mod dump;
 mod explain;
+mod foreign_policies;
 mod history;
 mod hosts;
 mod join_token;
@@ -23,7 +24,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 
-use crate::cli::{Arguments, CaCommand, Command, RolloutCommand, TargetArguments};
+use crate::cli::{Arguments, CaCommand, Command, MigrateSubcommand, RolloutCommand, TargetArguments};
 use crate::client::{ClientError, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::output::{print_error, print_note, print_out, sanitize};
@@ -69,7 +70,10 @@ pub fn run(arguments: Arguments) -> ExitCode {
         }
         Command::Confirm(at) => run_with_target(at, FAILED, confirm::run),
         Command::Lint(arguments) => lint::run(arguments),
-        Command::Migrate(arguments) => crate::migrate::run(arguments),
+        Command::Migrate(command) => match &command.subcommand {
+            Some(MigrateSubcommand::Verify(arguments)) => crate::migrate::verify::run(arguments),
+            None => crate::migrate::run(&command.arguments),
+        },
         Command::Ca(CaCommand::Init(arguments)) => ca::run(arguments),
         Command::JoinToken(arguments) => join_token::run(arguments),
         Command::Crds => crds::run(),

@@ -2,6 +2,7 @@
 
 mod controllers;
 mod installation;
+mod policies;
 mod rbac;
 pub(super) mod snapshot;
 
@@ -10,6 +11,7 @@ use std::time::SystemTime;
 use anyhow::Result;
 use serde::Serialize;
 
+use super::foreign_policies::FIX;
 use crate::cli::Format;
 use crate::client::{ClientError, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN};
@@ -99,7 +101,18 @@ pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) ->
         None => {}
     }
     findings.extend(controllers::evaluate(snapshot, target, now));
+    findings.extend(snapshot.policies.iter().flat_map(foreign_policies));
     findings
+}
+
+fn foreign_policies(search: &policies::Search) -> Vec<Finding> {
+    let check = Check("policies");
+    let found = search.found.iter().map(|message| check.failed(message, FIX));
+    let unlisted = search.unlisted.iter().map(|(what, error)| Finding {
+        message: format!("failed to list {what}, so a foreign policy may be missed: {error}"),
+        ..check.unknown(error)
+    });
+    check.or_ok(found.chain(unlisted).collect(), "no policy of another implementation applies to a served object")
 }
 
 pub(super) fn render(findings: &[Finding], wide: bool, paint: Paint) -> String {

@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::Value;
 use status::Overview;
 
-use super::rbac;
+use super::{policies, rbac};
 use crate::client::cluster::{CHART_SELECTOR, Cluster, Installation, text};
 use crate::client::{Channel, ClientError, Connection, Controller, Response, Target, with_timeout};
 
@@ -28,6 +28,8 @@ pub(crate) struct Snapshot {
     pub replicas: Vec<(String, Fetched<Replica>)>,
     /// The leader's overview.
     pub overview: Option<Fetched<Overview>>,
+    /// The foreign policies in a cluster whose leader is reachable.
+    pub policies: Option<policies::Search>,
 }
 
 /// The installation's Kubernetes objects.
@@ -77,6 +79,9 @@ impl Snapshot {
             snapshot.replicas = vec![("controller".to_owned(), replica(Ok(connection)).await)];
         }
         snapshot.overview = Some(with_timeout("the leader", controller.overview()).await);
+        if let (Target::Cluster(cluster), Some(Ok(_))) = (target, &snapshot.overview) {
+            snapshot.policies = Some(policies::search(cluster, &mut controller).await);
+        }
         snapshot
     }
 }

@@ -1,5 +1,6 @@
 //! `scalwsctl lint` translates a manifest directory offline and reports the result for each object.
 
+mod foreign;
 mod typos;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,8 +35,8 @@ struct Report {
     files: Vec<FileStatus>,
     /// Every object with a status, and every Ingress, Gateway and route of another controller.
     objects: Vec<ObjectStatus>,
-    /// Unknown fields, kinds and classes.
-    warnings: Vec<typos::Typo>,
+    /// Foreign policies, and unknown fields, kinds and classes.
+    warnings: Vec<typos::Warning>,
     /// Ignored kinds and the files that contain them.
     unused: BTreeMap<String, BTreeSet<String>>,
 }
@@ -129,7 +130,8 @@ fn examine(
     values: Vec<(FilePath, Result<Value, String>)>,
     cluster_state: &ClusterState,
 ) -> Report {
-    let drafts = translate(cluster_state).drafts;
+    let translation = translate(cluster_state);
+    let drafts = &translation.drafts;
     let mut objects: Vec<ObjectStatus> = drafts.iter().map(|(id, draft)| status_of(&id.reference(), draft)).collect();
     objects.iter_mut().flat_map(|object| &mut object.events).for_each(downgrade_missing_secret);
     let foreign = cluster_state.iter().filter(|object| !drafts.contains_key(&object.id()));
@@ -149,7 +151,9 @@ fn examine(
     let files = directory.take_findings().into_iter().filter(|(_, findings)| !findings.is_empty()).map(file_status);
     // Unparsable documents are among the file findings.
     let values = values.into_iter().filter_map(|(path, value)| Some((display_path(&path), value.ok()?)));
-    let warnings = values.flat_map(|(path, value)| typos::find(&path, value, cluster_state)).collect();
+    let values: Vec<_> = values.collect();
+    let mut warnings = foreign::find(&values, &translation);
+    warnings.extend(values.into_iter().flat_map(|(path, value)| typos::find(&path, value, cluster_state)));
     Report { files: files.collect(), objects, warnings, unused: directory.ignored() }
 }
 
@@ -260,7 +264,7 @@ fn render(report: &Report, files: usize, paint: Paint) -> String {
             out.push_str(&format!("{path}{place}: {}{} {reason}\n", sanitize(&object), sanitize(&finding.message)));
         }
     }
-    for typos::Typo { path, object, reason, message } in &report.warnings {
+    for typos::Warning { path, object, reason, message } in &report.warnings {
         let text = sanitize(&format!("{path}: {object}: {message}"));
         let reason = paint.faint(&format!("({reason})"));
         out.push_str(&format!("{} {text} {reason}\n", paint.warn("warning:")));
@@ -389,6 +393,8 @@ mod tests {
         let valid = format!("{SERVICE}---\n{INGRESS}");
         let class = "apiVersion: networking.k8s.io/v1\nkind: IngressClass\nmetadata: {name: nginx}\n\
             spec: {controller: example.com/other}";
+        let policy = "apiVersion: example.com/v1\nkind: SecurityPolicy\nmetadata: {name: sso, namespace: a}\n\
+            spec: {targetRefs: [{kind: Ingress, name: web}]}";
         // This one has the chart's class.
         let annotated = |prefix: &str, network: &str| {
             let end = "}\nspec:\n";
@@ -406,7 +412,11 @@ mod tests {
             (annotated("nginx.ingress.kubernetes.io", "10.0.0.0/8"), [SUCCESS, SUCCESS]),
             (annotated("nginx.ingress.kubernetes.io", "10.0.0.0/33"), [FAILED, FAILED]),
             (annotated("ngnix.ingress.kubernetes.io", "10.0.0.0/8"), [SUCCESS, FAILED]),
-            (annotated("alb.ingress.kubernetes.io", "10.0.0.0/8"), [SUCCESS, SUCCESS]),
+            (annotated("alb.ingress.kubernetes.io", "10.0.0.0/8"), [SUCCESS, FAILED]),
+            (annotated("alb.ingress.kubernetes.io", "a").replace("allowlist-source-range", "tags"), [SUCCESS, SUCCESS]),
+            (annotated("lint.scalws.io/ignore-foreign-policy: 'true', haproxy.org", "a"), [SUCCESS, SUCCESS]),
+            (format!("{valid}---\n{policy}"), [SUCCESS, FAILED]),
+            (format!("{valid}---\n{}", policy.replace("name: web", "name: other")), [SUCCESS, SUCCESS]),
         ] {
             let directory = tempfile::tempdir().unwrap();
             std::fs::write(directory.path().join("a.yaml"), &text).unwrap();

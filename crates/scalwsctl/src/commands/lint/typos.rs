@@ -15,21 +15,21 @@ use translate::{
     BUILTIN_GATEWAY_CLASSES, ClusterState, DecodeError, ForeignClass, NamespacedName, Object, ObjectKind, spelling,
 };
 
-/// A probable typo in a manifest.
+/// Something in a manifest that the controller ignores.
 #[derive(Debug, Serialize)]
-pub(super) struct Typo {
+pub(super) struct Warning {
     /// The file, relative to the manifest directory.
     pub(super) path: String,
     /// `Kind/namespace/name`.
     pub(super) object: String,
-    /// `UnknownField`, `UnknownKind`, `UnknownClass` or `UnknownPrefix`.
+    /// `UnknownField`, `UnknownKind`, `UnknownClass`, `UnknownPrefix` or `ForeignPolicy`.
     pub(super) reason: &'static str,
     pub(super) message: String,
 }
 
 /// Checks one object of the file `path`. Invalid objects are skipped, because they are already errors.
-pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Typo> {
-    let typo = |object: &dyn std::fmt::Display, reason, message| Typo {
+pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Warning> {
+    let typo = |object: &dyn std::fmt::Display, reason, message| Warning {
         path: path.to_owned(),
         object: object.to_string(),
         reason,

@@ -55,6 +55,7 @@ pub(super) fn follow_the_guide(release: &Release, admin: &Operator) -> Result<()
     )?;
     admin.run(step("check"), 0, &["ok       rbac", "ok       crds", "ok       certificates", "ok       versions"])?;
     let on_call = with_the_role_only(release, admin)?;
+    foreign_policies_are_named(release, admin, &on_call)?;
     one_ingress_is_not_served_on_one_node(release, &on_call)?;
     a_right_is_taken(release, admin)?;
     no_secret_is_in_a_dump(release, admin)?;
@@ -156,6 +157,40 @@ fn one_ingress_is_not_served_on_one_node(release: &Release, on_call: &Operator) 
     on_call.run("why ingress/shop -n team", 0, &["live on 3 of 3"])?;
     top.into_iter().try_for_each(|top| top.quit())?;
     release.is_rolled_out()
+}
+
+/// `Guard` is not in the preferred version of its group, which only `Other` has.
+fn foreign_policies_are_named(release: &Release, admin: &Operator, on_call: &Operator) -> Result<()> {
+    for (kind, plural, version) in [("Guard", "guards", "v1alpha1"), ("Other", "others", "v1")] {
+        let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
+        release.plane.create(&json!({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": {"name": format!("{plural}.example.com")},
+            "spec": {
+                "group": "example.com", "scope": "Namespaced", "names": {"kind": kind, "plural": plural},
+                "versions": [{"name": version, "served": true, "storage": true, "schema": schema}],
+            },
+        }))?;
+    }
+    release.plane.wait_for_crds()?;
+    for (name, kind, target) in [("sso", "Ingress", "secure"), ("iap", "Service", "web"), ("idle", "Ingress", "gone")] {
+        release.plane.create(&json!({
+            "apiVersion": "example.com/v1alpha1", "kind": "Guard", "metadata": {"name": name, "namespace": "team"},
+            "spec": {"targetRefs": [{"kind": kind, "name": target}]},
+        }))?;
+    }
+    kubectl(release, "-n team annotate service web konghq.com/plugins=sso")?;
+    let named = [
+        "FAILED   policies",
+        "Guard/team/sso: ScalWS serves Ingress/team/secure without",
+        "Guard/team/iap: ScalWS serves Service/team/web without",
+        "Service/team/web: ScalWS does not enforce annotation konghq.com/plugins",
+    ];
+    ensure!(!admin.run("check", 1, &named)?.contains("Guard/team/idle"));
+    on_call.run("check -o wide", 4, &["unknown  policies      failed to list Guard of example.com/v1alpha1"])?;
+    kubectl(release, "-n team annotate service web konghq.com/plugins-")?;
+    kubectl(release, "-n team annotate guards sso iap lint.scalws.io/ignore-foreign-policy=true")?;
+    admin.run("check", 0, &["ok       policies"]).map(drop)
 }
 
 fn a_right_is_taken(release: &Release, admin: &Operator) -> Result<()> {

@@ -1,0 +1,164 @@
+//! Warns of the foreign policies and annotations in a manifest directory.
+
+use serde_json::Value;
+use translate::Translation;
+
+use super::typos::Warning;
+use crate::commands::foreign_policies::{FIX, Served, reference};
+
+/// `manifests` are the undecoded objects with their files.
+pub(super) fn find(manifests: &[(String, Value)], translation: &Translation) -> Vec<Warning> {
+    let mut references: Vec<_> = translation.drafts.keys().map(ToString::to_string).collect();
+    references.extend(translation.backends.keys().map(|backend| format!("Service/{}", backend.service)));
+    let served = Served::new(&references, manifests.iter().map(|(_, value)| value));
+    let mut warnings = Vec::new();
+    for (path, value) in manifests {
+        warnings.extend(served.find(value).into_iter().map(|message| Warning {
+            path: path.clone(),
+            object: reference(value),
+            reason: "ForeignPolicy",
+            message: format!("{message}; {FIX}"),
+        }));
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use translate::{Change, ClusterState, Object, Settings, translate};
+
+    use super::*;
+
+    /// `gate`, `more` and `web` are ours, `theirs` is another controller's, and the parent of `app` is elsewhere.
+    const OBJECTS: &str = "
+kind: List
+items:
+- {apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: gate, namespace: a, labels: {tier: edge}},
+   spec: {gatewayClassName: scalws, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: a, port: 80, protocol: HTTP}]}}
+- {apiVersion: gateway.networking.k8s.io/v1, kind: ListenerSet, metadata: {name: more, namespace: a},
+   spec: {parentRef: {name: gate}, listeners: [{name: b, port: 80, protocol: HTTP, hostname: b.test}]}}
+- {apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: web, namespace: a, labels: {sso: 'on'}},
+   spec: {parentRefs: [{name: gate}], rules: [{backendRefs: [{name: web, port: 80}]}]}}
+- {apiVersion: v1, kind: Service, metadata: {name: web, namespace: a}, spec: {ports: [{port: 80}]}}
+- {apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: web, namespace: a},
+   spec: {ingressClassName: nginx, rules: [{host: i.test}]}}
+- {apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: theirs, namespace: a},
+   spec: {gatewayClassName: other, listeners: []}}
+- {apiVersion: v1, kind: Service, metadata: {name: theirs, namespace: a}, spec: {ports: [{port: 80}]}}
+- {apiVersion: gateway.networking.k8s.io/v1, kind: GRPCRoute, metadata: {name: app, namespace: c},
+   spec: {parentRefs: [{name: shared, namespace: infra}]}}
+";
+
+    fn messages(text: &str) -> Vec<String> {
+        let values = manifests::values(text.as_bytes()).into_iter();
+        let manifests: Vec<_> = values.map(|value| (String::new(), value.unwrap())).collect();
+        let mut cluster = ClusterState::new(Settings::local(80, 443));
+        for object in manifests.iter().filter_map(|(_, value)| Object::from_value(value.clone()).ok()) {
+            cluster.apply(&Change::Put(Arc::new(object)));
+        }
+        find(&manifests, &translate(&cluster)).into_iter().map(|warning| warning.message).collect()
+    }
+
+    /// Returns the objects that a policy is reported for.
+    fn reached(kind: &str, metadata: &str, spec: &str) -> String {
+        let (group, kind) = kind.split_once(' ').unwrap();
+        let policy =
+            format!("- {{apiVersion: {group}/v1, kind: {kind}, metadata: {{name: p, {metadata}}}, spec: {{{spec}}}}}");
+        let message = messages(&format!("{OBJECTS}{policy}")).concat();
+        message.trim_start_matches("ScalWS serves ").split(" without ").next().unwrap().to_owned()
+    }
+
+    #[test]
+    fn a_policy_of_any_kind_is_reported_exactly_if_it_targets_what_we_serve() {
+        let routes = |selector: &str| format!("targetSelectors: [{{kind: HTTPRoute, {selector}}}]");
+        let expression = |rest: &str| routes(&format!("matchExpressions: [{{key: sso, operator: {rest}}}]"));
+        for (namespace, spec, expected) in [
+            ("a", "targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: gate}", "Gateway/a/gate"),
+            ("a", "targetRefs: [{kind: Gateway, name: theirs}, {kind: ListenerSet, name: more}]", "ListenerSet/a/more"),
+            ("a", "targetRefs: [{kind: HTTPRoute, name: web, sectionName: x}]", "HTTPRoute/a/web"),
+            ("a", "targetRefs: [{group: networking.k8s.io, kind: Ingress, name: web}]", "Ingress/a/web"),
+            ("a", "targetRef: {group: '', kind: Service, name: web}", "Service/a/web"),
+            ("b", "targetRef: {kind: GatewayClass, name: scalws}", "GatewayClass/scalws"),
+            ("b", "targetRef: {kind: HTTPRoute, name: web, namespace: a}", "HTTPRoute/a/web"),
+            ("null", "targetRef: {kind: HTTPRoute, name: web}", "HTTPRoute/a/web"),
+            ("c", "targetRefs: [{kind: GRPCRoute, name: app}]", "GRPCRoute/c/app"),
+            ("a", &routes(""), "HTTPRoute/a/web"),
+            ("a", &routes("matchLabels: {sso: 'on'}"), "HTTPRoute/a/web"),
+            ("a", &routes("matchLabels: 7"), "HTTPRoute/a/web"),
+            ("b", &routes("namespaces: {from: All}"), "HTTPRoute/a/web"),
+            ("a", &expression("In, values: ['on']"), "HTTPRoute/a/web"),
+            ("a", &expression("Exists"), "HTTPRoute/a/web"),
+            ("a", &expression("NotIn, values: ['on']"), ""),
+            ("a", &expression("DoesNotExist"), ""),
+            ("a", &routes("matchLabels: {sso: 'off'}"), ""),
+            ("b", &routes(""), ""),
+            ("b", "targetRef: {kind: HTTPRoute, name: web}", ""),
+            ("a", "targetRefs: [{kind: Gateway, name: theirs}, {kind: Service, name: theirs}]", ""),
+            ("a", "targetRef: {kind: GatewayClass, name: other}", ""),
+            ("a", "targetRef: {group: networking.istio.io, kind: Gateway, name: gate}", ""),
+            ("a", "targetRef: {kind: Deployment, name: web}", ""),
+            ("a", "targetRefs: [7, null], targetRef: x", ""),
+            ("a", "selector: {matchLabels: {tier: edge}}", ""),
+        ] {
+            // The second has the name of one of our kinds.
+            for kind in ["gateway.envoyproxy.io SecurityPolicy", "example.com RoutePolicy"] {
+                assert_eq!(reached(kind, &format!("namespace: {namespace}"), spec), expected, "{namespace} {spec}");
+            }
+        }
+    }
+
+    #[test]
+    fn our_own_and_acknowledged_policies_are_not_reported() {
+        let spec = "targetRefs: [{kind: Service, name: web}]";
+        assert_eq!(reached("gateway.networking.k8s.io BackendTLSPolicy", "namespace: a", spec), "");
+        for (value, expected) in [("true", ""), ("false", "Service/a/web")] {
+            let metadata = format!("namespace: a, annotations: {{lint.scalws.io/ignore-foreign-policy: '{value}'}}");
+            assert_eq!(reached("networking.gke.io GCPBackendPolicy", &metadata, spec), expected);
+        }
+    }
+
+    #[test]
+    fn an_istio_policy_is_reported_if_it_selects_the_pods_of_a_gateway() {
+        for (namespace, spec, is_reported) in [
+            ("a", "selector: {matchLabels: {gateway.networking.k8s.io/gateway-name: gate}}", true),
+            ("a", "workloadSelector: {labels: {istio.io/gateway-name: gate}}", true),
+            ("istio-system", "selector: {matchLabels: {tier: edge}}", true),
+            ("a", "action: DENY", true),
+            ("b", "action: DENY", false),
+            ("a", "selector: {matchLabels: {app: web}}", false),
+            ("a", "selector: {matchLabels: {istio.io/gateway-name: theirs}}", false),
+            ("a", "targetRefs: [{kind: Gateway, name: theirs}]", false),
+        ] {
+            let found = reached("security.istio.io AuthorizationPolicy", &format!("namespace: {namespace}"), spec);
+            assert_eq!(found, if is_reported { "Gateway/a/gate" } else { "" }, "{namespace} {spec}");
+        }
+    }
+
+    #[test]
+    fn protective_annotations_are_reported_unless_a_fleet_reads_them() {
+        let fleet = "- {apiVersion: scalws.io/v1alpha1, kind: ProxyFleet, metadata: {name: default, namespace: scalws},
+   spec: {workload: {kind: Deployment, name: a}, settings: {ingress: {annotationsPrefix: corp.example}}}}";
+        for (kind, name, key, is_reported) in [
+            ("Ingress", "web", "traefik.ingress.kubernetes.io/router.middlewares", true),
+            ("Ingress", "web", "alb.ingress.kubernetes.io/auth-type", true),
+            ("Ingress", "web", "haproxy.router.openshift.io/ip_whitelist", true),
+            ("Ingress", "web", "haproxy.org/allow-list", true),
+            ("HTTPRoute", "web", "konghq.com/plugins", true),
+            ("HTTPRoute", "web", "nginx.ingress.kubernetes.io/auth-url", true),
+            ("Service", "web", "cloud.google.com/backend-config", true),
+            ("Service", "theirs", "konghq.com/plugins", false),
+            ("Ingress", "web", "nginx.ingress.kubernetes.io/auth-realm", false),
+            ("Ingress", "web", "corp.example/auth-realm", false),
+            ("Ingress", "web", "example.com/author", false),
+            ("Ingress", "web", "cert-manager.io/cluster-issuer", false),
+        ] {
+            let head = format!("kind: {kind}, metadata: {{name: {name}, ");
+            let annotated = OBJECTS.replace(&head, &format!("{head}annotations: {{{key}: x}}, "));
+            assert_ne!(annotated, OBJECTS);
+            let found = messages(&format!("{annotated}{fleet}"));
+            assert_eq!(found.iter().filter(|it| it.contains(key)).count(), usize::from(is_reported), "{kind} {key}");
+        }
+    }
+}
