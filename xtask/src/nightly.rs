@@ -9,7 +9,7 @@ use crate::command::{self, cargo, program_at_root};
 use crate::steps::{self, Step};
 use crate::test::discovery::{self, Test};
 use crate::test::runner::Runner;
-use crate::{cluster, fuzz, mutants};
+use crate::{cluster, conformance, fuzz, mutants};
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Job {
@@ -33,6 +33,8 @@ enum Job {
     Soak,
     /// Memory growth without restarts
     Memory,
+    /// The Ingress conformance suite, from the directory that `SCALWS_INGRESS_SUITE` names
+    IngressConformance,
     /// The planted bugs in e2e/mutants, each of which must make a test fail
     Mutants,
     /// Instruction and allocation counts of an optimized build, compared with docs/counts.tsv
@@ -70,6 +72,7 @@ impl Job {
 
     fn run(self, filter: &[String]) -> Result<()> {
         match self {
+            Job::IngressConformance => conformance::nightly_ingress(),
             Job::Mutants => mutants::run(filter),
             Job::Counts => counts(),
             Job::Fuzz => fuzz::run(&fuzz::Options::default()),
@@ -122,6 +125,11 @@ fn tests(job: Job, filter: &[String]) -> Result<()> {
         && let Err(why) = cluster::build_oauth2_proxy()
     {
         eprintln!("cluster: the test that needs oauth2-proxy will not run: {why:#}");
+    }
+    if tests.iter().any(|test| test.matches(&["real_ingress_nginx"]))
+        && let Err(why) = cluster::build_ingress_nginx()
+    {
+        eprintln!("cluster: the test that needs ingress-nginx will not run: {why:#}");
     }
     if tests.iter().any(|test| test.matches(&["tenants::"]))
         && let Err(why) = cluster::build_status_tools()

@@ -1,5 +1,7 @@
-//! `cargo xtask conformance`: runs the official Gateway API suite against the chart, with a fleet per Gateway.
+//! `cargo xtask conformance`: runs the official Gateway API suite against the chart, with a fleet per Gateway,
+//! or the Ingress suite.
 
+mod ingress;
 mod results;
 mod suite;
 
@@ -32,6 +34,7 @@ const TIMEOUTS: &str = "GatewayMustHaveAddress GatewayMustHaveCondition GatewayS
   cargo xtask conformance                                 all five Gateway profiles
   cargo xtask conformance --only 'Redirect|CORS' --timeout 10
   cargo xtask conformance --only HTTPRouteWeight --keep -- -cleanup-test-resources=false
+  SCALWS_INGRESS_SUITE=DIR cargo xtask conformance --ingress
   cargo xtask cluster enter --state target/conformance/cluster -- kubectl get httproutes -A
 
 Every run starts a new cluster with the current binaries. The suite's output, its report and the logs of the
@@ -39,6 +42,9 @@ controller and the remaining proxies are written to target/conformance. Needs ro
 
 Exit codes: 0 passed, 1 a test failed or was skipped, none ran or a prerequisite is missing, 2 invalid arguments.")]
 pub(crate) struct Options {
+    /// Run the Ingress suite instead, from the directory that `SCALWS_INGRESS_SUITE` names
+    #[arg(long, conflicts_with_all = ["only", "timeout"])]
+    ingress: bool,
     /// Run only the tests whose name matches this regular expression
     #[arg(long, value_name = "REGEX")]
     only: Option<String>,
@@ -56,14 +62,29 @@ pub(crate) struct Options {
     flags: Vec<String>,
 }
 
+/// Runs the Ingress suite as a nightly job. As with tests, a missing suite is a failure only in CI.
+pub(crate) fn nightly_ingress() -> Result<()> {
+    if let Err(why) = ingress::directory()
+        && !repository::in_ci()
+    {
+        eprintln!("NOT RUN the Ingress conformance suite ({why})");
+        return Ok(());
+    }
+    run(&Options { ingress: true, ..Options::default() })
+}
+
 pub(crate) fn run(options: &Options) -> Result<()> {
+    let ingress_suite = options.ingress.then(ingress::directory).transpose()?;
     cluster::prepare()?;
     let suite = suite::binaries()?;
     let binaries = options.binaries.clone().map_or_else(|| binaries::build(binaries::Profile::Dev), Ok)?;
     let output = repository::target().join("conformance");
     let began = Instant::now();
     let cluster = Cluster::start(output.join("cluster"), options.keep)?;
-    let result = cluster.install(&binaries, &suite).and_then(|()| test(options, &cluster, &suite, &output));
+    let result = cluster.install(&binaries, &suite).and_then(|()| match &ingress_suite {
+        Some(directory) => ingress::test(&cluster, directory, &options.flags, &output),
+        None => test(options, &cluster, &suite, &output),
+    });
     for (component, namespace) in
         [("controller", NAMESPACE), ("gateway-proxy", "--namespace=gateway-conformance-infra")]
     {

@@ -1,5 +1,6 @@
 //! These tests run only in `cargo xtask nightly`.
 
+mod authelia;
 mod fault_pairs;
 mod migration;
 mod missed_events;
