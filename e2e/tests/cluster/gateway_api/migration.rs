@@ -39,7 +39,7 @@ spec:
     spec:
       containers:
       - args: [/nginx-ingress-controller, --configmap=team/nginx, --default-ssl-certificate=default/wildcard,
-               --tcp-services-configmap=team/ports, --udp-services-configmap=team/ports]
+               --tcp-services-configmap=team/ports, --udp-services-configmap=team/ports, --enable-ssl-passthrough]
 ---
 {apiVersion: v1, kind: ConfigMap, metadata: {name: nginx, namespace: team}, data: {global-allowed-response-headers: X-Team}}
 ---
