@@ -7,7 +7,7 @@ use router::{CheckedRequest, Pending, RequestInfo};
 use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
 use super::header_changes::{HeaderChanges, expand_headers, header_value};
-use super::jwt::{Claims, bearer_token};
+use super::jwt::bearer_token;
 use super::limits::Counted;
 use super::{AdmissionRequest, Denial, PolicyState, RouteChecks, Slot};
 use crate::clock;
@@ -91,21 +91,21 @@ impl<'a> Admission<'a> {
             subrequests: incoming.origin.subrequests,
             body_length: body.length(),
         };
-        // The claims of the last valid token, with the index of its policy.
-        let mut claims = None;
+        // The index of the last policy whose limits count by a claim of a valid token, and the hash of that claim.
+        let mut claim = None;
         for check in checks.order() {
             match checks.run(check, &request)? {
                 None => {}
                 Some(Pending::Limits(at)) => {
                     let RequestInfo { client: address, headers, .. } = incoming.info;
-                    let claims = claims.as_ref().filter(|(policy, _)| *policy == at).map(|(_, claims)| claims);
-                    let request = Counted { address, headers, claims, fragment: incoming.fragment };
+                    let claim = claim.filter(|(policy, _)| *policy == at).map(|(_, hash)| hash);
+                    let request = Counted { address, headers, claim, fragment: incoming.fragment };
                     if let Some(limits) = &checks.policies()[at].payload.limits {
                         slots.extend(limits.take(request, clock::now_ns())?);
                     }
                 }
                 // Boxed to keep the future small for requests that need no credentials.
-                Some(Pending::Credentials(at)) => Box::pin(self.authenticate(at, incoming, body, &mut claims)).await?,
+                Some(Pending::Credentials(at)) => Box::pin(self.authenticate(at, incoming, body, &mut claim)).await?,
             }
         }
         Ok(())
@@ -117,12 +117,12 @@ impl<'a> Admission<'a> {
         at: usize,
         incoming: &AdmissionRequest<'_>,
         body: &mut UnreadBody,
-        claims: &mut Option<(usize, Claims)>,
+        claim: &mut Option<(usize, u64)>,
     ) -> Result<(), Denial> {
         let one_suffices = self.checks.policies()[at].has_alternatives();
         let mut denied = None;
         for method in [Method::Basic, Method::Jwt, Method::External] {
-            match self.verify(at, method, incoming, body, claims).await {
+            match self.verify(at, method, incoming, body, claim).await {
                 Some(Ok(())) if one_suffices => return Ok(()),
                 Some(Err(denial)) if one_suffices => denied = Some(denial.after(denied)),
                 Some(Err(denial)) => return Err(denial),
@@ -139,7 +139,7 @@ impl<'a> Admission<'a> {
         method: Method,
         incoming: &AdmissionRequest<'_>,
         body: &mut UnreadBody,
-        claims: &mut Option<(usize, Claims)>,
+        claim: &mut Option<(usize, u64)>,
     ) -> Option<Result<(), Denial>> {
         let checks = self.checks;
         let policy = &checks.policies()[at].payload;
@@ -151,7 +151,9 @@ impl<'a> Admission<'a> {
                 Some(Box::pin(jwt.check(headers)).await.map(|valid| {
                     self.has_valid_token |= bearer_token(headers).is_some();
                     self.auth_output.add_claims(jwt.headers(&valid));
-                    *claims = Some((at, valid));
+                    if let Some(hash) = policy.limits.as_ref().and_then(|limits| limits.hash_claim(&valid)) {
+                        *claim = Some((at, hash));
+                    }
                 }))
             }
             Method::External => {

@@ -30,8 +30,8 @@ type Key = (u64, u64);
 pub(super) struct Counted<'a> {
     pub(super) address: IpAddr,
     pub(super) headers: &'a HeaderMap,
-    /// The claims of the token that the policy has validated.
-    pub(super) claims: Option<&'a Claims>,
+    /// The [`Limits::hash_claim`] of the token that the policy has validated.
+    pub(super) claim: Option<u64>,
     pub(super) fragment: &'a Name,
 }
 
@@ -129,6 +129,14 @@ impl Limits {
         })
     }
 
+    /// Returns the hash of the claim by which the limits count, if any. A request keeps only this while it waits for
+    /// further checks, because parsed claims can take many times the size of the token.
+    pub(super) fn hash_claim(&self, claims: &Claims) -> Option<u64> {
+        let Some(LimitKey::Claim(name)) = &self.key else { return None };
+        // Two issuers may have a subject of the same name.
+        Some(self.counters.hasher.hash_one((claims.text("iss"), claims.text(name)?)))
+    }
+
     /// Returns the hash that identifies the client of a request.
     fn client(&self, request: Counted<'_>) -> u64 {
         let route = self.per_route.then(|| FragmentName::from_name(request.fragment).ok().map(|name| name.source));
@@ -138,10 +146,7 @@ impl Limits {
             Some(LimitKey::Header(name)) => {
                 only_value(request.headers, name).map(|value| hasher.hash_one((&route, "header", value)))
             }
-            // Two issuers may have a subject of the same name.
-            Some(LimitKey::Claim(name)) => request
-                .claims
-                .and_then(|claims| Some(hasher.hash_one((&route, "claim", claims.text("iss"), claims.text(name)?)))),
+            Some(LimitKey::Claim(_)) => request.claim.map(|claim| hasher.hash_one((&route, "claim", claim))),
         };
         keyed.unwrap_or_else(|| hasher.hash_one((&route, "address", client_key(request.address))))
     }
@@ -205,7 +210,7 @@ mod tests {
     fn from(address: IpAddr) -> Counted<'static> {
         static PARTS: LazyLock<(HeaderMap, Name)> =
             LazyLock::new(|| (HeaderMap::new(), config::ListenerName::tcp(80).to_name()));
-        Counted { address, headers: &PARTS.0, claims: None, fragment: &PARTS.1 }
+        Counted { address, headers: &PARTS.0, claim: None, fragment: &PARTS.1 }
     }
 
     fn address(number: usize) -> Counted<'static> {

@@ -83,16 +83,17 @@ impl Jwt {
     pub(super) async fn check(&self, headers: &HeaderMap) -> Result<Claims, Denial> {
         // Without a token, the challenge has no error code (RFC 6750 section 3.1).
         let missing = || challenge("Bearer", "missing or malformed bearer token");
-        let mut claims = None;
-        if let Some(name) = &self.cookie
-            && let Some(token) = cookie_token(headers, name)?
-        {
-            claims = Some(self.validate(token).await?);
+        let cookie = match &self.cookie {
+            Some(name) => cookie_token(headers, name)?,
+            None => None,
+        };
+        if headers.get_all(AUTHORIZATION).iter().all(is_password) {
+            return self.validate(cookie.ok_or_else(missing)?).await;
         }
-        if !headers.get_all(AUTHORIZATION).iter().all(is_password) {
-            claims = Some(self.validate(bearer_token(headers).ok_or_else(missing)?).await?);
+        if let Some(token) = cookie {
+            self.validate(token).await?;
         }
-        claims.ok_or_else(missing)
+        self.validate(bearer_token(headers).ok_or_else(missing)?).await
     }
 
     async fn validate(&self, token: &str) -> Result<Claims, Denial> {
