@@ -148,12 +148,13 @@ impl<'a> Admission<'a> {
             Method::Basic => Some(policy.basic.as_ref()?.check(headers, client).await),
             Method::Jwt => {
                 let jwt = policy.jwt.as_ref()?;
-                Some(Box::pin(jwt.check(headers)).await.map(|valid| {
+                Some(Box::pin(jwt.check(headers)).await.and_then(|valid| {
+                    self.auth_output.add_claims(jwt.headers(&valid)?);
                     self.has_valid_token |= bearer_token(headers).is_some();
-                    self.auth_output.add_claims(jwt.headers(&valid));
                     if let Some(hash) = policy.limits.as_ref().and_then(|limits| limits.hash_claim(&valid)) {
                         *claim = Some((at, hash));
                     }
+                    Ok(())
                 }))
             }
             Method::External => {

@@ -1,6 +1,7 @@
 //! Reads the claims of a token, including nested ones.
 
 use config::RequiredClaim;
+use http::{HeaderName, HeaderValue};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -29,6 +30,22 @@ impl Claims {
         Some(text).filter(|text| !text.is_empty())
     }
 
+    /// Returns a header for each claim that has a value, or `None` if the values together exceed `bytes_max`.
+    pub(super) fn headers(
+        &self,
+        names: &[(String, HeaderName)],
+        bytes_max: usize,
+    ) -> Option<Vec<(HeaderName, HeaderValue)>> {
+        let mut headers = Vec::new();
+        let mut bytes_left = bytes_max;
+        for (claim, name) in names {
+            let Some(Ok(value)) = self.text(claim).map(HeaderValue::try_from) else { continue };
+            bytes_left = bytes_left.checked_sub(value.len())?;
+            headers.push((name.clone(), value));
+        }
+        Some(headers)
+    }
+
     /// Returns whether the claim is, or contains, one of the required values.
     pub(super) fn satisfy(&self, RequiredClaim { claim, values }: &RequiredClaim) -> bool {
         let is_allowed = |text: &str| values.contains(text);
@@ -46,4 +63,18 @@ impl Claims {
 fn find<'c>(object: &'c Map<String, Value>, name: &str) -> Option<&'c Value> {
     let nested = |(dot, _)| find(object.get(&name[..dot])?.as_object()?, &name[dot + 1..]);
     object.get(name).or_else(|| name.match_indices('.').find_map(nested))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_copy_of_a_claim_counts_against_the_limit_for_headers() {
+        let claims: Claims = serde_json::from_str(r#"{"sub": "alice"}"#).unwrap();
+        let names = [("sub", "x-a"), ("absent", "x-b"), ("sub", "x-c")];
+        let names = names.map(|(claim, name)| (claim.to_owned(), HeaderName::from_static(name)));
+        assert_eq!(claims.headers(&names, 10).unwrap().len(), 2);
+        assert_eq!(claims.headers(&names, 9), None);
+    }
 }

@@ -73,9 +73,10 @@ impl Jwt {
     }
 
     /// Returns the headers for the claims of a valid token.
-    pub(super) fn headers(&self, claims: &Claims) -> Vec<(HeaderName, HeaderValue)> {
-        let header = |(claim, name): &(String, HeaderName)| Some((name.clone(), claims.text(claim)?.try_into().ok()?));
-        self.claim_headers.iter().filter_map(header).collect()
+    pub(super) fn headers(&self, claims: &Claims) -> Result<Vec<(HeaderName, HeaderValue)>, Denial> {
+        // One large claim in many headers must not multiply the memory of a request that waits for further checks.
+        let headers = claims.headers(&self.claim_headers, TOKEN_BYTES_MAX);
+        headers.ok_or_else(|| invalid("the headers for the token's claims are larger than 16 KiB"))
     }
 
     /// Validates the request's token and returns its claims. If it has one in `Authorization` and one in the cookie,
