@@ -13,8 +13,8 @@ use crate::repository;
 pub(crate) fn cargo<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut cargo = program_at_root(program, args);
-    // `cargo run` sets these variables and ring's build script tracks them. If they were inherited, switching between
-    // `cargo xtask` and `cargo` would rebuild ring and all its dependents.
+    // `cargo run` sets these variables and build scripts track them. If they were inherited, switching between
+    // `cargo xtask` and `cargo` would rebuild those crates and all their dependents.
     for (name, _) in std::env::vars_os() {
         if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             cargo.env_remove(name);

@@ -47,7 +47,7 @@ impl Transport {
         roots.add_parsable_certificates(certificates);
         let source = ca_bundle.map_or_else(|| "the system's trust store".to_owned(), |path| path.display().to_string());
         ensure!(!roots.is_empty(), "{source} has no CA certificate; set --acme-ca-bundle to a PEM file that has");
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();

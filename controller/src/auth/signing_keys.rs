@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use aws_lc_rs::signature::{
+    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ECDSA_P521_SHA512_FIXED, RSA_PKCS1_2048_8192_SHA256,
+    RsaPublicKeyComponents, UnparsedPublicKey,
+};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use kube::Client;
-use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents,
-    UnparsedPublicKey,
-};
 use serde_json::Value;
 use tokio::sync::Notify;
 
@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The minimum interval between requests, which forged tokens can trigger.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A key for RS256, ES256 or ES384 (RFC 7518, section 3.1). ring does not implement ES512.
+/// A key for RS256, ES256, ES384 or ES512 (RFC 7518, section 3.1).
 enum Key {
     Rsa(RsaPublicKeyComponents<Vec<u8>>),
     Ecdsa(UnparsedPublicKey<Vec<u8>>),
@@ -37,6 +37,7 @@ impl Key {
             ("RSA", _) => return Some(Key::Rsa(RsaPublicKeyComponents { n: bytes("n")?, e: bytes("e")? })),
             ("EC", Some("P-256")) => &ECDSA_P256_SHA256_FIXED,
             ("EC", Some("P-384")) => &ECDSA_P384_SHA384_FIXED,
+            ("EC", Some("P-521")) => &ECDSA_P521_SHA512_FIXED,
             _ => return None,
         };
         // An uncompressed point (SEC 1, section 2.3.3).
@@ -93,7 +94,7 @@ async fn fetch(client: &Client) -> anyhow::Result<Vec<Key>> {
     let request = http::Request::get(JWKS).body(Vec::new())?;
     let set: Value = tokio::time::timeout(TIMEOUT, client.request(request)).await??;
     let keys: Vec<Key> = set["keys"].as_array().into_iter().flatten().filter_map(Key::parse).collect();
-    anyhow::ensure!(!keys.is_empty(), "{JWKS} has no RS256, ES256 or ES384 key");
+    anyhow::ensure!(!keys.is_empty(), "{JWKS} has no RS256, ES256, ES384 or ES512 key");
     Ok(keys)
 }
 
@@ -109,7 +110,7 @@ mod tests {
     #[test]
     fn a_key_verifies_only_its_own_unmodified_token() {
         let samples: Vec<(Value, String)> = serde_json::from_str(SAMPLES).unwrap();
-        assert_eq!(samples.len(), 3);
+        assert_eq!(samples.len(), 4);
         for (jwk, own) in &samples {
             let key = Key::parse(jwk).unwrap();
             for (_, token) in &samples {
@@ -124,7 +125,7 @@ mod tests {
 
     #[test]
     fn unsupported_and_incomplete_keys_are_skipped() {
-        for jwk in [json!(7), json!({"kty": "RSA"}), json!({"kty": "EC", "crv": "P-521", "x": "", "y": ""})] {
+        for jwk in [json!(7), json!({"kty": "RSA"}), json!({"kty": "EC", "crv": "secp256k1", "x": "", "y": ""})] {
             assert!(Key::parse(&jwk).is_none(), "{jwk}");
         }
     }

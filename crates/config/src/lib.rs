@@ -52,6 +52,7 @@ pub use body::setting_source::{Level, Setting, SettingSource};
 pub use body::template::{CertificateField, Piece, Template, UrlTemplate};
 pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle};
 pub use credentials::password;
+pub use credentials::private_key::{RSA_BITS, bit_length, load_private_key};
 pub use docs::{reference_markdown, schema_json};
 pub use envelope::{Claims, Disabled, Envelope, EnvelopeError, Resource};
 pub use limits::SCHEMA_VERSION;

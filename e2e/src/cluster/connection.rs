@@ -30,7 +30,7 @@ impl Connector {
             roots.add(certificate)?;
         }
         let key = PrivateKeyDer::from_pem_file(keys.join("admin.key")).context("admin.key")?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)

@@ -4,6 +4,8 @@ use std::fs;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail, ensure};
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
@@ -18,8 +20,6 @@ use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::{EnrollRequest, EnrollResponse};
 use push::grpc::client::{self, ClientError, Credentials};
 use push::grpc::tls;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};
@@ -124,7 +124,7 @@ fn aged(plane: &ControlPlane, token: &str, age: Duration) -> Result<String> {
     let signed = format!("{head}.{}", BASE64_URL_SAFE_NO_PAD.encode(claims.to_string()));
     let key = PrivateKeyDer::from_pem_file(plane.keys().join("sa.key"))?;
     let random = SystemRandom::new();
-    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.secret_der(), &random);
+    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.secret_der());
     let key = key.map_err(|why| anyhow::anyhow!("the key of service accounts: {why}"))?;
     let signature = key.sign(&random, signed.as_bytes()).map_err(|_| anyhow::anyhow!("it does not sign"))?;
     Ok(format!("{signed}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature)))

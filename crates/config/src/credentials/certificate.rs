@@ -1,11 +1,15 @@
 //! Parses certificate chains and their private keys.
 
-use rustls::sign::CertifiedKey;
+use std::sync::Arc;
+
+use rustls::sign::{CertifiedKey, SigningKey};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
+use zeroize::Zeroizing;
 
+use super::private_key::{LazyRsaKey, load_private_key};
 use crate::{CertificateBody, Domain};
 
 /// The names and validity period of a leaf certificate.
@@ -26,18 +30,23 @@ impl CertificateBody {
     /// Fails if either is invalid or the key does not match the leaf. The error never quotes the key.
     pub fn with_key(&self, key: &[u8]) -> Result<CertifiedKey, String> {
         let chain = self.certificates().collect::<Result<Vec<_>, _>>()?;
-        if chain.is_empty() {
-            return Err(EMPTY.to_owned());
-        }
+        let leaf = chain.first().ok_or(EMPTY)?;
         // The parser's error could quote the key.
         let key =
             PrivateKeyDer::from_pem_slice(key).map_err(|_| "key: not a PEM private key (PKCS#8, PKCS#1 or SEC1)")?;
-        CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()).map_err(|error| match error {
-            rustls::Error::InvalidCertificate(why) => {
-                format!("chain: the leaf certificate cannot be used for TLS ({why})")
+        let key = Zeroizing::new(key);
+        let key: Arc<dyn SigningKey> = match LazyRsaKey::new(&key, leaf) {
+            Some(key) => Arc::new(key),
+            None => load_private_key(&key).map_err(|why| format!("key: {why}"))?,
+        };
+        let certified = CertifiedKey::new(chain, key);
+        match certified.keys_match() {
+            Ok(()) => Ok(certified),
+            Err(rustls::Error::InvalidCertificate(why)) => {
+                Err(format!("chain: the leaf certificate cannot be used for TLS ({why})"))
             }
-            other => format!("key: {other}"),
-        })
+            Err(other) => Err(format!("key: {other}")),
+        }
     }
 
     /// Parses the first certificate of the chain.

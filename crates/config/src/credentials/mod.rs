@@ -3,3 +3,4 @@
 pub(crate) mod ca_bundle;
 pub(crate) mod certificate;
 pub mod password;
+pub(crate) mod private_key;

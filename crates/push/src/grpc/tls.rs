@@ -30,7 +30,7 @@ pub enum TlsError {
 }
 
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
 fn roots(ca_bundle: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {

@@ -35,7 +35,7 @@ pub use limits::{Cost, Limits};
 pub use metrics::{BudgetMetrics, Overload};
 pub(crate) use quota::{Quota, QuotaShare};
 use scheduler::Scheduler;
-pub(crate) use scheduler::poll_turn;
+pub(crate) use scheduler::{end_turn, poll_turn};
 pub(crate) use socket::MeteredStream;
 use socket::Sockets;
 

@@ -7,13 +7,13 @@
 use std::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::metrics::{BudgetMetrics, Overload};
 use crate::clock;
@@ -37,6 +37,7 @@ const PERMITS_PER_TURN: u32 = 16;
 
 tokio::task_local! {
     static TURN_END_NS: u64;
+    static PERMITS: Cell<Permits>;
 }
 
 thread_local! {
@@ -68,12 +69,12 @@ impl Default for Scheduler {
 
 /// For a client within a namespace, for a client, and for a namespace.
 #[derive(Debug)]
-struct Queues([Vec<Semaphore>; 3]);
+struct Queues([Vec<Arc<Semaphore>>; 3]);
 
 impl Default for Queues {
     fn default() -> Queues {
         let permits = PERMITS_PER_TURN as usize * TURNS_PER_THREAD * Handle::current().metrics().num_workers();
-        Queues(std::array::from_fn(|_| (0..QUEUES).map(|_| Semaphore::new(permits)).collect()))
+        Queues(std::array::from_fn(|_| (0..QUEUES).map(|_| Arc::new(Semaphore::new(permits))).collect()))
     }
 }
 
@@ -86,18 +87,19 @@ impl Estimate {
 }
 
 /// The right to poll a task once.
-pub(super) struct Turn<'a> {
-    _permits: [Option<SemaphorePermit<'a>>; 3],
-}
+pub(super) struct Turn(Permits);
 
-impl Turn<'_> {
+/// One permit for each of the [`Queues`].
+type Permits = [Option<OwnedSemaphorePermit>; 3];
+
+impl Turn {
     /// A turn that is ahead of all queues.
-    pub(super) const IMMEDIATE: Turn<'static> = Turn { _permits: [None, None, None] };
+    pub(super) const IMMEDIATE: Turn = Turn([None, None, None]);
 
     /// Calls `poll` and updates `estimate`, which falls slowly so that one short poll does not hide long ones.
     pub(super) fn run<T>(self, estimate: &mut Estimate, poll: impl FnOnce() -> T) -> T {
         let began_ns = clock::now_ns();
-        let output = TURN_END_NS.sync_scope(began_ns + TURN_NS, poll);
+        let output = PERMITS.sync_scope(Cell::new(self.0), || TURN_END_NS.sync_scope(began_ns + TURN_NS, poll));
         let used = (clock::now_ns() - began_ns).min(TURN_NS) * u64::from(PERMITS_PER_TURN) / TURN_NS;
         estimate.0 = (used as u32).max(estimate.0 / 2).max(1);
         output
@@ -111,6 +113,11 @@ pub(crate) fn poll_turn(cx: &Context<'_>) -> Poll<()> {
         return Poll::Pending;
     }
     Poll::Ready(())
+}
+
+/// Passes the turn of the current task to the next one. Call this before the task leaves the serving threads.
+pub(crate) fn end_turn() {
+    let _has_no_turn = PERMITS.try_with(Cell::take);
 }
 
 impl Scheduler {
@@ -142,12 +149,13 @@ impl Scheduler {
         namespace: u64,
         estimate: Estimate,
         metrics: &BudgetMetrics,
-    ) -> Turn<'_> {
+    ) -> Turn {
         let began_ns = clock::now_ns();
         let client = self.hasher.hash_one(client);
         let mut permits = [None, None, None];
         for (level, user) in [client ^ namespace, client, namespace].into_iter().enumerate() {
-            permits[level] = self.queues.0[level][user as usize % QUEUES].acquire_many(estimate.0).await.ok();
+            let queue = Arc::clone(&self.queues.0[level][user as usize % QUEUES]);
+            permits[level] = queue.acquire_many_owned(estimate.0).await.ok();
         }
         let now_ns = clock::now_ns();
         if now_ns - began_ns > LATE_NS {
@@ -161,7 +169,7 @@ impl Scheduler {
             tokio::task::yield_now().await;
             NEXT_YIELD_NS.set(clock::now_ns() + TURN_NS);
         }
-        Turn { _permits: permits }
+        Turn(permits)
     }
 }
 
@@ -169,7 +177,6 @@ impl Scheduler {
 mod tests {
     use std::future::poll_fn;
     use std::net::Ipv4Addr;
-    use std::sync::Arc;
 
     use super::*;
     use crate::budget::{BackendId, Budget, Limits};
@@ -212,6 +219,19 @@ mod tests {
                 assert!(of_light.load(Ordering::Relaxed) > 600, "{name}: {of_light:?}");
             });
         }
+    }
+
+    #[tokio::test]
+    async fn a_task_that_ends_its_turn_holds_no_permit() {
+        let scheduler = Scheduler::default();
+        let free = || scheduler.queues.0.iter().flatten().map(|queue| queue.available_permits()).sum::<usize>();
+        let all = free();
+        let mut estimate = Estimate::NEW_TASK;
+        scheduler.turn(None, 0, estimate, &BudgetMetrics::default()).await.run(&mut estimate, || {
+            assert!(free() < all);
+            end_turn();
+            assert_eq!(free(), all);
+        });
     }
 
     #[tokio::test]

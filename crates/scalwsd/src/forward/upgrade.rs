@@ -54,7 +54,7 @@ fn set_upgrade_headers(headers: &mut HeaderMap, protocols: &[String]) {
 
 fn accept_of(key: &[u8]) -> String {
     // The RFC requires SHA-1. It is not used for security.
-    let mut hash = ring::digest::Context::new(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY);
+    let mut hash = aws_lc_rs::digest::Context::new(&aws_lc_rs::digest::SHA1_FOR_LEGACY_USE_ONLY);
     hash.update(key);
     hash.update(GUID.as_bytes());
     STANDARD.encode(hash.finish())

@@ -10,6 +10,7 @@ use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::{PrivateKeyDer, ServerName};
 
+use super::large_key;
 use crate::resource::{Fault, Keys};
 
 /// Loads a certificate and its private key.
@@ -17,12 +18,14 @@ use crate::resource::{Fault, Keys};
 /// # Errors
 /// Returns `key_missing` if the key file cannot be read, and `invalid` if the chain and key are invalid or do not
 /// match.
-pub fn load(body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fault> {
+pub fn load(namespace: &str, body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fault> {
     let pem = keys.read(&body.key).map_err(|why| Fault {
         code: codes::KEY_MISSING,
         message: format!("failed to load key file {}: {why}", body.key),
     })?;
-    body.with_key(&pem).map(Arc::new).map_err(Fault::invalid)
+    let mut certified = body.with_key(&pem).map_err(Fault::invalid)?;
+    certified.key = large_key::offload(certified.key, namespace);
+    Ok(Arc::new(certified))
 }
 
 /// Serves the first of several certificates whose key the client can verify (RFC 8446 section 4.4.2.2), preferably one

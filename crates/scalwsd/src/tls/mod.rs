@@ -5,6 +5,7 @@ pub mod certificate;
 pub mod client_auth;
 mod direct_trust;
 mod distinguished_name;
+mod large_key;
 
 use std::sync::{Arc, OnceLock};
 
@@ -38,13 +39,13 @@ pub struct Termination {
 }
 
 impl Tls {
-    /// Creates the state with the ring provider.
+    /// Creates the state with the aws-lc-rs provider.
     ///
     /// # Errors
     /// Fails if session ticket keys cannot be generated.
     pub fn new() -> Result<Tls, rustls::Error> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let ticketer = rustls::crypto::ring::Ticketer::new()?;
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
         Ok(Tls { provider, ticketer, self_signed: OnceLock::new() })
     }
 

@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 
 /// Ring points per member.
 pub(crate) const POINTS: usize = 16;

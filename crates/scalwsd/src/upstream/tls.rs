@@ -29,7 +29,8 @@ use crate::protocol::socket::Socket;
 use crate::resource::{Fault, Keys};
 use crate::tls::ca_bundle::CaBundle;
 
-static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
+static PROVIDER: LazyLock<Arc<CryptoProvider>> =
+    LazyLock::new(|| Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
 
 /// The system's root CAs, loaded on first use.
 static SYSTEM: LazyLock<RootCertStore> = LazyLock::new(|| {

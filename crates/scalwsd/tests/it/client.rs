@@ -160,7 +160,7 @@ impl Tls {
     }
 
     pub(crate) fn config(&self) -> ClientConfig {
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = rustls::crypto::aws_lc_rs::default_provider();
         let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_protocol_versions(self.versions)
             .unwrap()

@@ -76,7 +76,8 @@ impl TestCert {
 
 /// Returns a client that presents `chain` and signs with the key of `owner`.
 fn signing(tls: &Tls, chain: Vec<CertificateDer<'static>>, owner: &TestCert) -> ClientConfig {
-    let key = rustls::crypto::ring::sign::any_supported_type(&owner.signer.key().serialize_der().try_into().unwrap());
+    let key =
+        rustls::crypto::aws_lc_rs::sign::any_supported_type(&owner.signer.key().serialize_der().try_into().unwrap());
     let mut config = tls.config();
     config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key.unwrap())));
     config
@@ -229,7 +230,7 @@ async fn version_1_and_ca_certificates_are_accepted_only_with_direct_trust() {
     const HAS_CRL: &str = "FAILED:with a revocation list";
     let mut fixture = Fixture::new().await;
     let key = PrivateKeyDer::from_pem_slice(from_openssl("client.key").as_bytes()).unwrap();
-    let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
+    let key = rustls::crypto::aws_lc_rs::sign::any_supported_type(&key).unwrap();
     let pem = |name: &str| match name {
         "crl" => ca("other", None).revoking("x", 3000),
         _ => from_openssl(&format!("{name}.crt")),
@@ -466,7 +467,7 @@ async fn variables_have_the_fields_of_a_certificate_only_if_it_is_verified() {
 
     let [names @ .., fingerprint, pem] = seen(&[&user]).await;
     assert_eq!(names, ["SUCCESS", "CN=user", "CN=root", "75736572", "a.test", "spiffe://a/b"]);
-    let digest = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, &user.der());
+    let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA1_FOR_LEGACY_USE_ONLY, &user.der());
     assert_eq!(format!("SHA1:{fingerprint}"), format!("{digest:?}"));
     assert_eq!(percent_encoding::percent_decode_str(&pem).decode_utf8().unwrap(), user.pem());
     for (chain, result) in [(&[][..], "NONE"), (&[&untrusted], "FAILED:certificate issuer is unknown")] {

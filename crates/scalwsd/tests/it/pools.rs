@@ -56,7 +56,7 @@ fn revoking(ca: &Issued, serial: u64) -> String {
 
 /// Makes a TLS terminator for `backend` the member of `web`. Reports each handshake's version, SNI, ALPN and client.
 async fn terminator(fixture: &Fixture, chain: &[&Issued], clients: &Issued, backend: &str) -> mpsc::Receiver<String> {
-    let (provider, mut roots) = (Arc::new(rustls::crypto::ring::default_provider()), RootCertStore::empty());
+    let (provider, mut roots) = (Arc::new(rustls::crypto::aws_lc_rs::default_provider()), RootCertStore::empty());
     roots.add(clients.der().clone()).unwrap();
     let clients = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).allow_unauthenticated();
     let mut config = ServerConfig::builder_with_provider(provider)

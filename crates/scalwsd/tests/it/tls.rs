@@ -2,6 +2,8 @@
 
 use config::{ClientAuth, HostTls, SecretDigest, UnknownName, UpstreamProtocol};
 use proxy_api::admin::codes;
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
 use scalwsd::resource::Keys;
 use scalwsd::tls::ca_bundle::CaBundle;
 
@@ -11,6 +13,8 @@ use crate::fixture::{
     Edit, Fixture, act, certificate, certificate_name, forward_to, fragment, host, listener_with_default, pool, raw,
     terminate,
 };
+
+const PAIRS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../translate/tests/pairs");
 
 struct Pair {
     chain: String,
@@ -57,6 +61,25 @@ async fn each_name_gets_its_certificate_in_any_case_and_version() {
             assert_eq!((reply.status, reply.upstream_header("x-forwarded-proto")), (200, vec!["https".to_owned()]));
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_kind_of_key_serves_with_post_quantum_key_exchange() {
+    let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
+    let read = |file: String| std::fs::read_to_string(format!("{PAIRS}/{file}")).unwrap();
+    for name in ["pkcs1", "p521", "rsa8192"] {
+        let pair = Pair { chain: read(format!("{name}.crt")), key: read(format!("{name}.key")), der: Vec::new() };
+        assert_eq!(fixture.commit([with_key(&fixture, "a", &pair)]).await.not_live, []);
+        serve(&mut fixture, &backend, "a.example", terminate(&["a"])).await;
+        let mut stream = Tls::default().connect(fixture.https, Some("a.example")).await.unwrap();
+        let group = stream.get_ref().1.negotiated_key_exchange_group().unwrap();
+        assert_eq!(group.name(), rustls::NamedGroup::X25519MLKEM768);
+        assert_eq!(served(&stream), CertificateDer::from_pem_slice(pair.chain.as_bytes()).unwrap().to_vec());
+        assert_eq!(send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 200, "{name}");
+    }
+    let other_key = fixture.write_key(&read("pkcs1.key".to_owned()));
+    let response = fixture.commit([certificate("a", &read("rsa8192.crt".to_owned()), other_key)]).await;
+    assert_eq!(response.not_live[0].code, codes::INVALID);
 }
 
 #[tokio::test]
@@ -191,7 +214,7 @@ async fn a_host_with_client_authentication_is_never_reached_without_it() {
 fn a_ca_bundle_is_parsed_once_for_as_long_as_it_is_used() {
     let pem = pair("ca.test").chain.into_bytes();
     let digest = SecretDigest(proxy_api::Digest::of(&pem).to_string().into());
-    let load = |keys: &Keys| CaBundle::load(&digest, keys, &rustls::crypto::ring::default_provider());
+    let load = |keys: &Keys| CaBundle::load(&digest, keys, &rustls::crypto::aws_lc_rs::default_provider());
     let first = load(&Keys::Memory([(digest.clone(), pem.into())].into())).unwrap();
     let no_keys = Keys::Memory(Default::default());
     assert!(std::sync::Arc::ptr_eq(&first, &load(&no_keys).unwrap()));

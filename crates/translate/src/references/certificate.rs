@@ -133,8 +133,7 @@ fn private_key(bytes: &[u8]) -> Result<Key, String> {
         "EC PRIVATE KEY" => PrivateKeyDer::Sec1(PrivateSec1KeyDer::from(block.der.as_slice())),
         _ => return Err("tls.key has an unknown format; convert it to PKCS #8".to_owned()),
     };
-    let signer = rustls::crypto::ring::sign::any_supported_type(&der)
-        .map_err(|_| "tls.key is invalid or unsupported; use RSA with at least 2048 bits, P-256, P-384 or Ed25519")?;
+    let signer = config::load_private_key(&der).map_err(|why| format!("tls.key is {why}"))?;
     let public = signer.public_key().ok_or("failed to derive the public key from tls.key")?.to_vec();
     Ok(Key { label: block.label, der: block.der, public })
 }
@@ -310,10 +309,27 @@ mod tests {
 
     #[test]
     fn an_rsa_key_in_pkcs_1_is_read() {
-        // ring cannot generate RSA keys.
+        // rcgen writes only PKCS #8.
         let read = read_ok(include_str!("../../tests/pairs/pkcs1.crt"), include_str!("../../tests/pairs/pkcs1.key"));
         assert!(read.key.as_slice().starts_with(b"-----BEGIN RSA PRIVATE KEY-----"));
         assert_eq!(read.leaf.not_after - read.leaf.not_before, 86_400);
+    }
+
+    #[test]
+    fn p_521_and_rsa_8192_keys_are_read() {
+        read_ok(include_str!("../../tests/pairs/p521.crt"), include_str!("../../tests/pairs/p521.key"));
+        read_ok(include_str!("../../tests/pairs/rsa8192.crt"), include_str!("../../tests/pairs/rsa8192.key"));
+    }
+
+    #[test]
+    fn rsa_keys_that_are_costly_for_their_size_or_inconsistent_are_refused() {
+        for key in [
+            include_str!("../../tests/pairs/unbalanced-primes.key"),
+            include_str!("../../tests/pairs/oversized-exponent.key"),
+            include_str!("../../tests/pairs/wrong-coefficient.key"),
+        ] {
+            assert!(why_not(include_str!("../../tests/pairs/pkcs1.crt"), key).contains("invalid or unsupported"));
+        }
     }
 
     #[test]

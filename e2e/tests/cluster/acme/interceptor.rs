@@ -98,7 +98,7 @@ impl Interceptor {
     pub(super) fn start(runtime: &Runtime, pebble: &Pebble) -> Result<Interceptor> {
         let pair = Pair::new("127.0.0.1")?;
         let chain = vec![CertificateDer::from_pem_slice(pair.certificate.as_bytes())?];
-        let tls = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let tls = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(chain, PrivateKeyDer::from_pem_slice(pair.key.as_bytes())?)?;

@@ -1,10 +1,10 @@
 //! Parses and verifies htpasswd password hashes.
 
+use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use config::password::{BCRYPT_COST, HASH_BYTES_MAX, SHA_CRYPT_ROUNDS};
 use md5::{Digest, Md5};
-use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
 use sha_crypt::{PasswordHashRef, PasswordVerifier, ShaCrypt};
 use subtle::ConstantTimeEq;
 

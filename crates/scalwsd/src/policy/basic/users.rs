@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::fmt;
 
+use aws_lc_rs::hmac;
 use parking_lot::Mutex;
-use ring::hmac;
 use subtle::ConstantTimeEq;
 
 use super::Credentials;

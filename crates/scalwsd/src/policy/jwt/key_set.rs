@@ -64,10 +64,9 @@ impl Key {
         let point = || Some(DecodingKey::from_ec_der(&[vec![4], bytes("x")?, bytes("y")?].concat()));
         let (mut algorithms, key) = match (text("kty")?, text("crv")) {
             ("RSA", _) => {
-                // Some issuers add a leading zero, which `ring` rejects.
+                // Some issuers add a leading zero, which the verifier rejects.
                 let number = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<_>>());
-                // 2048 to 8192 bits (RFC 7518 section 3.3).
-                let modulus = number("n").filter(|modulus| (256..=1024).contains(&modulus.len()))?;
+                let modulus = number("n").filter(|modulus| config::RSA_BITS.contains(&config::bit_length(modulus)))?;
                 let key = DecodingKey::from_rsa_raw_components(&modulus, &number("e")?);
                 (AlgorithmFamily::Rsa.algorithms().to_vec(), key)
             }

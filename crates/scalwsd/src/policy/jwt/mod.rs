@@ -2,7 +2,6 @@
 
 mod claims;
 mod key_set;
-mod provider;
 mod remote;
 
 use std::sync::Arc;
@@ -56,7 +55,6 @@ enum KeySource {
 
 impl Jwt {
     pub(super) fn build(jwt: &config::Jwt, pools: &Pools, keys: &Keys, caches: &mut KeyCaches) -> Result<Jwt, Fault> {
-        provider::install();
         let issuers = jwt.issuers().map(|issuer| Issuer::build(issuer, pools, keys, caches));
         let claim_headers = jwt.claim_headers.iter().map(|(claim, name)| Ok((claim.clone(), changeable_name(name)?)));
         Ok(Jwt {

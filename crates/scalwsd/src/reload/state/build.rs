@@ -60,7 +60,7 @@ impl Builder {
             }
             (TypedName::Certificate(name), Some(Body::Certificate(body))) => {
                 state.certificates.remove(&name);
-                certificate::load(&body, &self.keys).map(|certificate| {
+                certificate::load(&name.namespace, &body, &self.keys).map(|certificate| {
                     state.certificates.insert(name, certificate);
                 })
             }

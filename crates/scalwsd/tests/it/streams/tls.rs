@@ -30,7 +30,7 @@ fn route(fixture: &Fixture, name: &'static str, host: &'static str) -> Route {
 /// certificate under `server_name`. Returns the certificate.
 async fn add_tls_pool(fixture: &mut Fixture, server_name: &str) -> Vec<u8> {
     let made = rcgen::generate_simple_self_signed(["secure.t".to_owned()]).unwrap();
-    let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

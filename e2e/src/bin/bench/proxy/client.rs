@@ -15,7 +15,7 @@ use e2e::http2_frames::{
 };
 use e2e::process::TIMEOUT;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::servers::{BODY, GRPC_HOST, PLAIN_HOST, Server, TLS_HOST};
@@ -54,9 +54,9 @@ pub(super) struct Connection {
 pub(super) fn connect(server: &Server, protocol: Protocol, count: usize) -> Result<Vec<Connection>> {
     // Offering one version, cipher suite and group makes every proxy use the same.
     let provider = CryptoProvider {
-        cipher_suites: vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256],
-        kx_groups: vec![ring::kx_group::X25519],
-        ..ring::default_provider()
+        cipher_suites: vec![aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256],
+        kx_groups: vec![aws_lc_rs::kx_group::X25519],
+        ..aws_lc_rs::default_provider()
     };
     let mut roots = RootCertStore::empty();
     roots.add(server.certificate.der().clone())?;
