@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::v1::{Begin, Blob, Chunk, EnrollRequest};
+use crate::v1::{Begin, Blob, Chunk, EnrollRequest, TicketKey};
 
 impl fmt::Debug for Begin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,5 +39,11 @@ impl fmt::Debug for Blob {
 impl fmt::Debug for EnrollRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("EnrollRequest").field("csr_len", &self.csr.len()).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for TicketKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TicketKey").field("valid_ms", &self.valid_ms).finish_non_exhaustive()
     }
 }

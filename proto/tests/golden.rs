@@ -118,9 +118,11 @@ fn no_secret_is_printed() {
     };
     let begin = controller_message::Message::Begin(Begin { whole: Some(key.clone()), ..Begin::default() });
     let begin = ControllerMessage { message: Some(begin), ..Default::default() };
+    let ticket_key = TicketKey { secret: key.clone(), valid_ms: 1 };
     let blob = Change { change: Some(change::Change::Blob(Blob { digest: Bytes::new(), data: key })) };
     let request = EnrollRequest { csr: Bytes::new(), token: "PRIVATE".to_owned() };
-    for text in [format!("{begin:?}"), format!("{chunk:?}"), format!("{blob:?}"), format!("{request:?}")] {
+    for text in [format!("{begin:?}"), format!("{chunk:?}"), format!("{blob:?}"), format!("{request:?} {ticket_key:?}")]
+    {
         assert!(!text.contains("PRIVATE") && !text.contains("80, 82"), "{text}");
     }
 }

@@ -6,6 +6,7 @@ mod faults;
 mod freshness;
 mod health;
 mod integrity;
+mod ticket_keys;
 mod traffic;
 
 use std::collections::VecDeque;
@@ -27,6 +28,7 @@ use crate::state_machine::{Agent, HELLO_WAIT_MS, Input, Output};
 use crate::status::Status;
 use crate::volume::Volume;
 use freshness::FreshnessReporter;
+use ticket_keys::TicketKeyRelay;
 
 /// Maximum queued outgoing messages. Beyond this, the controller is considered unresponsive.
 const OUTBOX: usize = 1_024;
@@ -75,6 +77,7 @@ pub struct Driver {
     reconnect: watch::Sender<u64>,
     events: mpsc::Receiver<Event>,
     freshness: FreshnessReporter,
+    ticket_keys: TicketKeyRelay,
     hangs: watch::Receiver<bool>,
     traffic: traffic::Sampler,
     checked: (mpsc::Sender<Vec<proxy_api::Key>>, mpsc::Receiver<Vec<proxy_api::Key>>),
@@ -129,6 +132,7 @@ impl Driver {
             reconnect,
             events,
             freshness: FreshnessReporter::spawn(options.admin.clone()),
+            ticket_keys: TicketKeyRelay::spawn(options.admin.clone()),
             hangs: health::watch_for_hangs(options.admin.clone()),
             traffic: traffic::Sampler::spawn(options.admin.clone()),
             checked: mpsc::channel(1),
@@ -166,6 +170,7 @@ impl Driver {
                 _ = checks.tick() => {
                     self.status.record_progress();
                     self.check_volume();
+                    self.ticket_keys.expire();
                 }
                 event = self.events.recv() => match event {
                     Some(event) => self.on_proxy_event(event),
@@ -175,7 +180,7 @@ impl Driver {
                 Some(sample) = self.traffic.samples.recv() => self.agent.handle(Input::Traffic(sample)),
                 Some(dead) = self.checked.1.recv() => self.complete(core::Input::Checked { dead }),
                 Some(compacted) = self.compacted.1.recv() => self.compacted(compacted),
-                input = recv(&mut self.stream) => match input {
+                input = recv(&mut self.stream, &self.ticket_keys) => match input {
                     Some(Input::Disconnected) => self.end_stream(None),
                     Some(input) => self.agent.handle(input),
                     None => {}
@@ -260,7 +265,10 @@ impl Driver {
                     self.journal_us = 0;
                 }
                 (Output::Queued(_), _) | (_, None) => {}
-                (Output::Send(message), Some(stream)) => stream.outbox.push_back(message),
+                (Output::Send(mut message), Some(stream)) => {
+                    self.ticket_keys.add_to_hello(&mut message);
+                    stream.outbox.push_back(message);
+                }
                 (Output::Welcomed(version, root), Some(stream)) => {
                     tracing::info!(%version, root = %root.short(), "connected to the leader");
                     stream.served = true;
@@ -379,12 +387,13 @@ impl Driver {
 }
 
 /// Waits for the next event on the stream. Returns `None` when there is room for a queued message.
-async fn recv(stream: &mut Option<Stream>) -> Option<Input> {
+async fn recv(stream: &mut Option<Stream>, ticket_keys: &TicketKeyRelay) -> Option<Input> {
     let Some(stream) = stream else { return std::future::pending().await };
     tokio::select! {
         message = stream.link.receive.message() => Some(match message {
-            Ok(Some(message)) => {
+            Ok(Some(mut message)) => {
                 stream.responded = true;
+                ticket_keys.receive(&mut message);
                 Input::Received(message)
             }
             Ok(None) => Input::Disconnected,

@@ -3,6 +3,7 @@
 //! - [`admin`] has the types and the client of the admin API.
 //! - [`journal`] has the files on the shared volume.
 //! - [`digest`] has the content addresses of resources and member sets.
+//! - [`ticket_keys`] has the fleet's keys for TLS session tickets.
 //! - [`traffic`] has the sample of requests that a staged rollout compares.
 //!
 //! Kinds, names and bodies are opaque here, so an older agent can relay what a newer controller sends.
@@ -10,6 +11,7 @@
 pub mod admin;
 pub mod digest;
 pub mod journal;
+pub mod ticket_keys;
 pub mod traffic;
 
 pub use admin::AdminClient;

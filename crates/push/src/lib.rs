@@ -17,6 +17,7 @@ pub mod server_session;
 #[cfg(all(feature = "skew", debug_assertions))]
 pub mod skew;
 mod stopwatch;
+pub mod ticket_keys;
 mod version;
 mod wire;
 

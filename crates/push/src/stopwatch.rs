@@ -79,7 +79,14 @@ mod tests {
             let mut watch = Stopwatch::default();
             let begin = FromController::Begin(Begin { version: version(2), ..Begin::default() });
             for push in [begin, FromController::Members(Members { seq: 1, ..Members::default() })] {
-                watch.received(&ControllerMessage { message: Some(push), traceparent: traceparent.to_owned() }, 100);
+                watch.received(
+                    &ControllerMessage {
+                        message: Some(push),
+                        traceparent: traceparent.to_owned(),
+                        ..Default::default()
+                    },
+                    100,
+                );
             }
             let durations = [applied(1), applied(2), applied(2), ack(1), ack(2)].map(|response| {
                 let mut response = wire::to_controller(response);

@@ -24,6 +24,7 @@ use proxy_api::admin::{
     ErrorResponse, JOURNAL_UNREADABLE, MemberSetsResponse, MembersResponse, PatchMembers, PutFreshness, PutMemberSets,
     PutMembers, UpstreamResponse, UpstreamsResponse,
 };
+use proxy_api::ticket_keys::TicketKey;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::net::UnixListener;
@@ -32,6 +33,7 @@ use tower::ServiceExt as _;
 use crate::clock;
 use crate::handler::Proxy;
 use crate::reload::{Cause, Loader, ReloadError};
+use crate::tls::Ticketer;
 use crate::upstream::member_sets::{Members, MembersError};
 
 /// The request body limit in bytes, enough for a set of 100,000 members.
@@ -46,6 +48,8 @@ pub struct Admin {
     pub members: Arc<Members>,
     /// Supplies metrics and the connection count.
     pub proxy: Arc<Proxy>,
+    /// Takes the fleet's session ticket keys.
+    pub ticketer: Arc<Ticketer>,
 }
 
 /// Binds a Unix socket with mode 0600, replacing a stale socket file.
@@ -75,6 +79,7 @@ impl Admin {
             .route("/v1/drain", post(drain))
             .route("/v1/config", get(async |admin: State<Admin>| json(StatusCode::OK, &admin.loader.config())))
             .route("/v1/freshness", put(put_freshness))
+            .route("/v1/ticket-keys", put(put_ticket_keys))
             .route(
                 "/v1/traffic",
                 post(async |admin: State<Admin>| json(StatusCode::OK, &admin.proxy.telemetry.traffic.take())),
@@ -155,6 +160,11 @@ async fn metrics(admin: State<Admin>) -> impl IntoResponse {
 async fn put_freshness(admin: State<Admin>, body: Body) -> Result<StatusCode, Response> {
     let PutFreshness { valid_ms } = read(body).await?;
     admin.members.freshness.confirm(clock::now_ms(), valid_ms);
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn put_ticket_keys(admin: State<Admin>, body: Body) -> Result<StatusCode, Response> {
+    admin.ticketer.set_fleet_keys(&read::<Vec<TicketKey>>(body).await?);
     Ok(StatusCode::NO_CONTENT)
 }
 

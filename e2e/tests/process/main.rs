@@ -13,5 +13,6 @@ mod random_edits;
 mod safe_changes;
 mod secret_leaks;
 mod serial;
+mod session_tickets;
 mod up;
 mod version_skew;

@@ -13,11 +13,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::net::UnixStream;
 use tokio::sync::watch;
+use zeroize::Zeroizing;
 
 use crate::admin::{
     ConfigResponse, ErrorResponse, MemberSetsResponse, MembersResponse, PatchMembers, PutFreshness, PutMemberSets,
     PutMembers, ReloadRequest, ReloadResponse, UpstreamResponse, UpstreamsResponse,
 };
+use crate::ticket_keys::TicketKey;
 use crate::{Digest, MemberTree};
 
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
@@ -157,9 +159,21 @@ impl AdminClient {
     /// # Errors
     /// Fails if `scalwsd` is unreachable, or is too old to know the call.
     pub async fn put_freshness(&mut self, valid_ms: u32) -> Result<(), AdminError> {
-        match self.call(Method::PUT, "/v1/freshness", Some(&PutFreshness { valid_ms })).await? {
+        self.put("/v1/freshness", &PutFreshness { valid_ms }).await
+    }
+
+    /// Replaces the fleet's session ticket keys.
+    ///
+    /// # Errors
+    /// Fails if `scalwsd` is unreachable, or is too old to know the call.
+    pub async fn put_ticket_keys(&mut self, keys: &[TicketKey]) -> Result<(), AdminError> {
+        self.put("/v1/ticket-keys", &keys).await
+    }
+
+    async fn put(&mut self, path: &str, body: &impl Serialize) -> Result<(), AdminError> {
+        match self.call(Method::PUT, path, Some(body)).await? {
             (status, _) if status.is_success() => Ok(()),
-            (status, body) => Err(refused("PUT /v1/freshness", status, &body)),
+            (status, body) => Err(refused(&format!("PUT {path}"), status, &body)),
         }
     }
 
@@ -280,8 +294,9 @@ impl AdminClient {
         let call = format!("{method} {path}");
         let bytes = match body {
             Some(body) => serde_json::to_vec(body)
-                .map_err(|e| AdminError::InvalidResponse { call: call.clone(), why: e.to_string() })?
-                .into(),
+                // It may have ticket keys.
+                .map(|json| Bytes::from_owner(Zeroizing::new(json)))
+                .map_err(|e| AdminError::InvalidResponse { call: call.clone(), why: e.to_string() })?,
             None => Bytes::new(),
         };
         let request = Request::builder()

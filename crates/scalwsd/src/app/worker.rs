@@ -25,7 +25,7 @@ use crate::reload::{Loader, Source};
 use crate::resource::Keys;
 use crate::telemetry::Telemetry;
 use crate::telemetry::access_log::{Destination, Fields};
-use crate::tls::Tls;
+use crate::tls::{Ticketer, Tls};
 use crate::upstream::Locality;
 use crate::upstream::dns::{AddressRules, Resolver};
 use crate::upstream::member_sets::Members;
@@ -38,6 +38,8 @@ pub struct Worker {
     pub loader: Arc<Loader>,
     /// Member sets.
     pub members: Arc<Members>,
+    /// The session ticket keys.
+    pub ticketer: Arc<Ticketer>,
 }
 
 impl Worker {
@@ -57,8 +59,11 @@ impl Worker {
         let members = Arc::new(Members::default());
         let proxy = Proxy::new(telemetry, Arc::clone(&buffers.budget), drain_timeout);
         tokio::spawn(Arc::clone(&proxy.budget).monitor());
+        let tls = Arc::new(Tls::new().context("failed to initialize TLS")?);
+        let ticketer = Arc::clone(&tls.ticketer);
+        tokio::spawn(Arc::clone(&ticketer).expire_keys());
         let builder = Builder {
-            tls: Arc::new(Tls::new().context("failed to initialize TLS")?),
+            tls,
             members: Arc::clone(&members),
             resolver: Arc::new(Resolver::new(rules)),
             keys,
@@ -67,12 +72,17 @@ impl Worker {
         };
         let listeners = Listeners::new(Arc::clone(&proxy), sockets);
         let loader = Arc::new(Loader::new(source, builder, listeners, Arc::clone(&proxy)));
-        Ok(Worker { proxy, loader, members })
+        Ok(Worker { proxy, loader, members, ticketer })
     }
 
     /// Returns the admin API of this proxy.
     pub fn admin(&self) -> Admin {
-        Admin { loader: Arc::clone(&self.loader), members: Arc::clone(&self.members), proxy: Arc::clone(&self.proxy) }
+        Admin {
+            loader: Arc::clone(&self.loader),
+            members: Arc::clone(&self.members),
+            proxy: Arc::clone(&self.proxy),
+            ticketer: Arc::clone(&self.ticketer),
+        }
     }
 
     /// Stops accepting and waits up to `limit`. Returns whether all connections closed.

@@ -6,24 +6,26 @@ pub mod client_auth;
 mod direct_trust;
 mod distinguished_name;
 mod large_key;
+mod ticketer;
 
 use std::sync::{Arc, OnceLock};
 
 use config::{ListenerBody, TlsVersions};
 use rustls::crypto::CryptoProvider;
-use rustls::server::{ClientHello, NoServerSessionStorage, ProducesTickets};
+use rustls::server::{ClientHello, NoServerSessionStorage};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
 
 use certificate::Candidates;
 use client_auth::ClientAuth;
+pub use ticketer::Ticketer;
 
 /// The TLS state shared by all listeners.
 #[derive(Debug)]
 pub struct Tls {
     provider: Arc<CryptoProvider>,
     /// Not used for hosts with client authentication.
-    ticketer: Arc<dyn ProducesTickets>,
+    pub ticketer: Arc<Ticketer>,
     self_signed: OnceLock<Result<Arc<Candidates>, String>>,
 }
 
@@ -45,7 +47,7 @@ impl Tls {
     /// Fails if session ticket keys cannot be generated.
     pub fn new() -> Result<Tls, rustls::Error> {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
+        let ticketer = Arc::new(Ticketer::new()?);
         Ok(Tls { provider, ticketer, self_signed: OnceLock::new() })
     }
 
@@ -76,7 +78,7 @@ impl Tls {
         template.alpn_protocols.push(b"http/1.1".to_vec());
         // Stateless tickets need no server memory.
         template.session_storage = Arc::new(NoServerSessionStorage {});
-        template.ticketer = Arc::clone(&self.ticketer);
+        template.ticketer = Arc::clone(&self.ticketer) as _;
         template.send_tls13_tickets = 2;
         // Early data could be replayed (RFC 8446 section 8).
         template.max_early_data_size = 0;

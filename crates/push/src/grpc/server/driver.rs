@@ -1,5 +1,6 @@
 //! Drives one session: its connection, its stream and its timer, all on one task.
 
+use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
@@ -17,6 +18,7 @@ use super::registry::{Registered, Sessions};
 use super::shared_fleet::{SharedFleet, Subscription};
 use super::signal::{CONNECTION, FLEET, REVOKED, STREAM, SUPERSEDED, TIMER, TURNS};
 use super::sync_stream::{Closed, Http2, SyncStream};
+use super::ticket_keys::{FleetKeys, KeySubscription};
 use crate::fleet::Fleet;
 use crate::grpc::framing;
 use crate::grpc::stream::WRITE_BYTES;
@@ -30,6 +32,7 @@ const TICK: Duration = Duration::from_millis(50);
 pub(super) struct Listener<H> {
     pub(super) handler: Arc<H>,
     pub(super) sessions: Arc<Sessions>,
+    pub(super) ticket_keys: FleetKeys,
     /// The origin of the sessions' clock.
     pub(super) started: Instant,
 }
@@ -37,6 +40,13 @@ pub(super) struct Listener<H> {
 impl<H> Listener<H> {
     fn now_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    pub(super) async fn expire_ticket_keys(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            self.ticket_keys.expire(self.now_ms());
+        }
     }
 }
 
@@ -76,6 +86,7 @@ pub(super) struct Driver<H: SessionHandler> {
     stream: SyncStream,
     registered: Registered,
     subscription: Subscription,
+    ticket_keys: KeySubscription,
     connection_waker: Waker,
     stream_waker: Waker,
     timer_waker: Waker,
@@ -113,6 +124,7 @@ impl<H: SessionHandler> Driver<H> {
         Driver {
             state: SessionState { session, role, last_role },
             subscription: fleet.subscribe(signal),
+            ticket_keys: listener.ticket_keys.subscribe(&agent.fleet),
             connection_waker: signal.waker(CONNECTION),
             stream_waker: signal.waker(STREAM),
             timer_waker: signal.waker(TIMER),
@@ -201,10 +213,12 @@ impl<H: SessionHandler> Driver<H> {
             if self.throttled_until.is_some() {
                 return Ok(());
             }
-            let Poll::Ready(message) = self.stream.poll_message(&mut Context::from_waker(&self.stream_waker))? else {
+            let Poll::Ready(mut message) = self.stream.poll_message(&mut Context::from_waker(&self.stream_waker))?
+            else {
                 return Ok(());
             };
             self.rate_limit.on_message(now, sent);
+            self.ticket_keys.receive(&mut message, self.listener.now_ms());
             if let Some(measurement) = Measurement::of(&message) {
                 self.listener.handler.measure(&self.context, self.registered.number, measurement);
             }
@@ -218,11 +232,12 @@ impl<H: SessionHandler> Driver<H> {
             let mut messages = Vec::new();
             let mut may_have_keys = false;
             while messages.len() < WRITE_BYTES
-                && let Some(message) = self.next_message()
+                && let Some(mut message) = self.next_message()
             {
                 self.sent += 1;
+                self.ticket_keys.attach(&mut message, self.listener.now_ms());
                 let lane = Lane::of(&message);
-                may_have_keys |= lane == Lane::Configuration;
+                may_have_keys |= lane == Lane::Configuration || !message.ticket_keys.is_empty();
                 self.listener.handler.sent(lane, framing::encode(&message, &mut messages));
             }
             let is_last = messages.len() < WRITE_BYTES;

@@ -10,6 +10,7 @@ mod registry;
 mod shared_fleet;
 mod signal;
 mod sync_stream;
+mod ticket_keys;
 pub mod unauthenticated;
 
 use std::future::{Future, poll_fn};
@@ -56,7 +57,7 @@ pub async fn serve<H: SessionHandler>(
     let sessions = Arc::new(Sessions::default());
     let role = sessions.clone().watch_role(handler.role());
     let reauthorize = sessions.clone().reauthorize(Arc::clone(&handler));
-    let shared = Arc::new(Listener { handler, sessions, started: Instant::now() });
+    let shared = Arc::new(Listener { handler, sessions, ticket_keys: Default::default(), started: Instant::now() });
     let (ready, mut connections) = mpsc::channel(64);
     let spawn = async {
         while let Some(Ok(connection)) = connections.recv().await {
@@ -69,6 +70,7 @@ pub async fn serve<H: SessionHandler>(
         () = shutdown => Ok(()),
         never = role => match never {},
         never = reauthorize => match never {},
+        never = shared.expire_ticket_keys() => match never {},
     }
 }
 
