@@ -156,6 +156,15 @@ fleet:
   # Forward to the cluster IPs of Services while a proxy has no controller (docs/guides/controller-outage.md). Disable this if proxy
   # pods cannot reach cluster IPs.
   serviceFallback: true
+  # Valkey or Redis for RoutePolicies with limits.fleetWide (docs/guides/rate-limits.md). The proxies of Gateways do not get it.
+  rateLimitStore:
+    # rediss://[USER@]HOST[:PORT][/DATABASE], or redis:// without TLS. If it is empty, each proxy counts alone.
+    url: ""
+    # Secrets in the release namespace. Without `ca`, the system's roots are trusted.
+    password: {secretName: "", key: password}
+    ca: {secretName: "", key: ca.crt}
+    # How long a request waits for the store.
+    timeoutMilliseconds: 5
   # The memory requests cover 10,000 routes, and the limits 50,000 (docs/performance.md#sizing). Traffic may use about 60 % of the
   # limit of scalwsd (docs/reference/overload.md). The limit of the agent includes volumeSize.
   resources:

@@ -562,3 +562,19 @@ tests:
         summary: A terminating proxy of fleet a/b had connections that outlast its drain.
         description: WebSockets and streams are closed at the timeout. Raise `fleet.drain.timeoutSeconds` if clients do not reconnect.
   - {alertname: ScalwsDrainIncomplete, eval_time: 14m, exp_alerts: []}
+- name: the rate limit store fails for ten minutes; a few late responses do not count
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_rate_limit_store_checks_total{fleet="a/b",pod="p"}', values: 0+1000x30}
+  - {series: 'scalwsd_rate_limit_store_fallbacks_total{fleet="a/b",pod="p"}', values: 0+10x10 1100+1000x9 10100x9}
+  alert_rule_test:
+  - {alertname: ScalwsRateLimitStoreUnavailable, eval_time: 10m, exp_alerts: []}
+  - alertname: ScalwsRateLimitStoreUnavailable
+    eval_time: 18m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/guides/alerts.md#scalwsratelimitstoreunavailable
+        summary: Fleet a/b counts fleet-wide rate limits per proxy.
+        description: Its rate limit store is slow, down or not configured. Read the log of a proxy.
+  - {alertname: ScalwsRateLimitStoreUnavailable, eval_time: 28m, exp_alerts: []}

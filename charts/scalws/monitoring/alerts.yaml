@@ -305,3 +305,13 @@ groups:
       runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
       summary: Fleet {{ $labels.fleet }} refuses work ({{ $labels.reason }}).
       description: Look for a stuck backend or a heavy client, or add proxies.
+  - alert: ScalwsRateLimitStoreUnavailable
+    expr: |-
+      sum by (fleet) (rate(scalwsd_rate_limit_store_fallbacks_total[5m]))
+      / clamp_min(sum by (fleet) (rate(scalwsd_rate_limit_store_checks_total[5m])), 0.001) > 0.05
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      runbook_url: docs/guides/alerts.md#scalwsratelimitstoreunavailable
+      summary: Fleet {{ $labels.fleet }} counts fleet-wide rate limits per proxy.
+      description: Its rate limit store is slow, down or not configured. Read the log of a proxy.

@@ -53,6 +53,7 @@ fleet:
     loadBalancerIP: 198.51.100.1
     loadBalancerSourceRanges: [192.0.2.0/24]
     internal: {enabled: true, annotations: {example.com/scheme: internal}, ports: {http: 81}, loadBalancerSourceRanges: [10.0.0.0/8]}
+  rateLimitStore: {url: "rediss://proxy@valkey.example.com:6380/1", password: {secretName: store}, ca: {secretName: store-tls}}
   minReadySeconds: 5
   podDisruptionBudget: {maxUnavailable: 25%, unhealthyPodEvictionPolicy: AlwaysAllow}
   logLevel: warn

@@ -1099,6 +1099,16 @@ spec:
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
         - name: SCALWS_LOG
           value: warn
+        - name: SCALWS_FLEET
+          value: scalws-system/edge
+        - name: SCALWS_RATE_LIMIT_STORE
+          value: rediss://proxy@valkey.example.com:6380/1
+        - name: SCALWS_RATE_LIMIT_TIMEOUT
+          value: 5ms
+        - name: SCALWS_RATE_LIMIT_CA_FILE
+          value: /etc/scalws/rate-limit-store/ca
+        - name: SCALWS_RATE_LIMIT_PASSWORD_FILE
+          value: /etc/scalws/rate-limit-store/password
         - name: EMPTY
           value: ""
         - name: CPUS
@@ -1169,6 +1179,9 @@ spec:
           readOnly: false
         - mountPath: /etc/scalws/tracing
           name: tracing
+          readOnly: true
+        - mountPath: /etc/scalws/rate-limit-store
+          name: rate-limit-store
           readOnly: true
       - name: agent
         image: registry.example.com/scalws/scalws-proxy:0.1.0
@@ -1258,6 +1271,21 @@ spec:
               - key: ca.crt
                 path: ca.crt
               name: collector-ca
+              optional: true
+      - name: rate-limit-store
+        projected:
+          sources:
+          - secret:
+              items:
+              - key: ca.crt
+                path: ca
+              name: store-tls
+              optional: true
+          - secret:
+              items:
+              - key: password
+                path: password
+              name: store
               optional: true
 ---
 # Source: scalws/templates/fleet.yaml
@@ -1797,6 +1825,18 @@ spec:
           or label_replace(rate(scalwsd_upstream_retries_refused_total[5m]), "reason", "retry_budget", "", "")
         ) > 0
       for: 10m
+      labels:
+        severity: warning
+    - alert: ScalwsRateLimitStoreUnavailable
+      annotations:
+        description: Its rate limit store is slow, down or not configured. Read the log
+          of a proxy.
+        runbook_url: docs/guides/alerts.md#scalwsratelimitstoreunavailable
+        summary: Fleet {{ $labels.fleet }} counts fleet-wide rate limits per proxy.
+      expr: |-
+        sum by (fleet) (rate(scalwsd_rate_limit_store_fallbacks_total[5m]))
+        / clamp_min(sum by (fleet) (rate(scalwsd_rate_limit_store_checks_total[5m])), 0.001) > 0.05
+      for: 5m
       labels:
         severity: warning
 ---

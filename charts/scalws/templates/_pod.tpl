@@ -28,6 +28,8 @@ account, the name of the CA bundle and the selectors. admission-policy.yaml requ
   {{- $_ := set $fleet "extraEnv" (append ($fleet.extraEnv | default list) (dict "name" "SCALWS_ROUTE_METRICS_LIMIT" "value" "0")) -}}
 {{- end -}}
 {{- include "scalws.addTracing" (list . $fleet ($shared | ternary "proxy" "gateway-proxy")) -}}
+{{- /* Users with pods/exec in a Gateway's namespace could read the password, and reset every counter. */ -}}
+{{- if $shared }}{{ include "scalws.addRateLimitStore" (list . $fleet) }}{{ end -}}
 {{- $image := include "scalws.image" (list . "scalws-proxy" $fleet.image) -}}
 metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}

@@ -30,7 +30,7 @@ pub struct PolicyBody {
     /// Whether all or any of `allow`, `basic`, `jwt` and `external` must pass.
     #[serde(default, skip_serializing_if = "is_default")]
     pub satisfy: Satisfy,
-    /// Limits per client, enforced separately by each proxy.
+    /// Limits per client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
     /// Cross-origin requests.
@@ -170,6 +170,9 @@ pub struct Limits {
     /// Counts separately for each Ingress or route object.
     #[serde(default, skip_serializing_if = "is_default")]
     pub per_route: bool,
+    /// Also counts the rates in the proxy's `--rate-limit-store`, so that they apply to the fleet, not to each proxy.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fleet_wide: bool,
 }
 
 /// What identifies a client for limits, instead of its address.

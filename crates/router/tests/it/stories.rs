@@ -60,6 +60,7 @@ impl Route {
             status: 429,
             key: None,
             per_route: false,
+            fleet_wide: false,
         });
         let limited = [Check::Policy(Box::new(PolicyBody { limits, ..PolicyBody::default() }))];
         let name = PolicyName { namespace: self.namespace.clone(), name: self.name.clone(), variant: String::new() };

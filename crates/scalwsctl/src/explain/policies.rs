@@ -134,7 +134,8 @@ impl<'a> Explainer<'a> {
             Some(LimitKey::Claim(name)) => format!("value of claim {name}"),
         };
         let route = if limits.per_route { ", route" } else { "" };
-        self.record(Stage::Policy, "limits", origin, format!("{}, per {key}{route} and proxy", all.join(", ")));
+        let scope = if limits.fleet_wide { "; rates are fleet-wide if the proxies have a store" } else { " and proxy" };
+        self.record(Stage::Policy, "limits", origin, format!("{}, per {key}{route}{scope}", all.join(", ")));
         let reason = if limits.rates.is_empty() { Reason::Concurrent } else { Reason::Rate };
         let otherwise = Outcome::response(reason, limits.status, "limit exceeded");
         self.conditions.push(Condition { any_of: vec![Need::WithinLimits], otherwise });

@@ -20,7 +20,7 @@ type Global = Difference<fn(&ProxySettings) -> bool>;
 type PerIngress = Difference<fn(&NginxIngress, &IngressIndex<'_>) -> bool>;
 
 /// Differences that affect every Ingress.
-pub(super) const GLOBAL: [Global; 6] = [
+pub(super) const GLOBAL: [Global; 7] = [
     Global {
         name: "balancing",
         text: "round robin skips an endpoint that is busier than others; set ingress.defaults.roundRobin for strict \
@@ -48,6 +48,12 @@ pub(super) const GLOBAL: [Global; 6] = [
         name: "refusal",
         text: "the admission webhook fails open: an invalid Ingress that is admitted gets an Event and returns 503, \
          and its previous version is not kept",
+        applies: |_| true,
+    },
+    Global {
+        name: "rate-limits",
+        text: "rate limits count per proxy, as they did per nginx replica, so they change with the number of replicas; \
+         a RoutePolicy with limits.fleetWide counts across the fleet",
         applies: |_| true,
     },
     Global {

@@ -62,6 +62,7 @@ fn builder(keys: Keys) -> Result<Builder, Vec<String>> {
         keys,
         buffers: Buffers::none(),
         outliers: Arc::default(),
+        rate_limit_store: Arc::default(),
     })
 }
 

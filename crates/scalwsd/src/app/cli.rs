@@ -6,7 +6,9 @@ use std::time::Duration;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use http::{HeaderName, header};
+use redis::ConnectionInfo;
 
+use crate::policy::StoreSettings;
 use crate::telemetry::access_log::{Destination, FIELDS};
 use crate::telemetry::route_metrics::RouteMetrics;
 use crate::upstream::member_sets::Members;
@@ -86,6 +88,42 @@ pub(super) struct Common {
     /// Allow ExternalName Services to resolve to this machine. For local testing only.
     #[arg(long)]
     pub allow_loopback: bool,
+    #[command(flatten)]
+    pub rate_limit_store: StoreArgs,
+}
+
+/// The options for fleet-wide rate limits.
+#[derive(Clone, Debug, Args)]
+pub(super) struct StoreArgs {
+    /// Valkey or Redis for fleet-wide rate limits: `rediss://[USER@]HOST[:PORT][/DATABASE]`, or `redis://` without TLS.
+    #[arg(long, value_name = "URL", env = "SCALWS_RATE_LIMIT_STORE", hide_env_values = true)]
+    rate_limit_store: Option<ConnectionInfo>,
+    /// File with the password of that store.
+    #[arg(long, value_name = "FILE", env = "SCALWS_RATE_LIMIT_PASSWORD_FILE")]
+    rate_limit_password_file: Option<PathBuf>,
+    /// File with the CA certificates of that store. Defaults to the system's roots.
+    #[arg(long, value_name = "FILE", env = "SCALWS_RATE_LIMIT_CA_FILE")]
+    rate_limit_ca_file: Option<PathBuf>,
+    /// How long a request waits for that store before the local limit decides alone. At most 1s has an effect.
+    #[arg(long, value_name = "DURATION", env = "SCALWS_RATE_LIMIT_TIMEOUT", default_value = "5ms")]
+    #[arg(value_parser = humantime::parse_duration)]
+    rate_limit_timeout: Duration,
+    /// Name of the fleet. Proxies share their counters in the store only if they have the same.
+    #[arg(long, value_name = "NAME", env = "SCALWS_FLEET", default_value = "default")]
+    fleet: String,
+}
+
+impl StoreArgs {
+    /// Returns `None` if there is no store.
+    pub(super) fn settings(&self) -> Option<StoreSettings> {
+        Some(StoreSettings {
+            server: self.rate_limit_store.clone()?,
+            password_file: self.rate_limit_password_file.clone(),
+            ca_file: self.rate_limit_ca_file.clone(),
+            fleet: self.fleet.clone(),
+            timeout: self.rate_limit_timeout,
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

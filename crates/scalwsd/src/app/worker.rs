@@ -17,6 +17,7 @@ use crate::admin::{self, Admin};
 use crate::budget::{Budget, Limits};
 use crate::handler::Proxy;
 use crate::listener::{Listeners, Sockets};
+use crate::policy::RateLimitStore;
 use crate::protocol::body::Buffers;
 use crate::reload::quarantine::Startup;
 use crate::reload::standalone::ConfigFile;
@@ -40,6 +41,8 @@ pub struct Worker {
     pub members: Arc<Members>,
     /// The session ticket keys.
     pub ticketer: Arc<Ticketer>,
+    /// Counts fleet-wide rate limits.
+    pub rate_limit_store: Arc<RateLimitStore>,
 }
 
 impl Worker {
@@ -62,17 +65,21 @@ impl Worker {
         let tls = Arc::new(Tls::new().context("failed to initialize TLS")?);
         let ticketer = Arc::clone(&tls.ticketer);
         tokio::spawn(Arc::clone(&ticketer).expire_keys());
+        let metrics = proxy.metrics();
+        let rate_limit_store = RateLimitStore::new(metrics.store_checks.clone(), metrics.store_fallbacks.clone());
+        let rate_limit_store = Arc::new(rate_limit_store);
         let builder = Builder {
             tls,
             members: Arc::clone(&members),
             resolver: Arc::new(Resolver::new(rules)),
             keys,
             buffers,
-            outliers: Arc::clone(&proxy.metrics().outliers),
+            outliers: Arc::clone(&metrics.outliers),
+            rate_limit_store: Arc::clone(&rate_limit_store),
         };
         let listeners = Listeners::new(Arc::clone(&proxy), sockets);
         let loader = Arc::new(Loader::new(source, builder, listeners, Arc::clone(&proxy)));
-        Ok(Worker { proxy, loader, members, ticketer })
+        Ok(Worker { proxy, loader, members, ticketer, rate_limit_store })
     }
 
     /// Returns the admin API of this proxy.
@@ -137,7 +144,7 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     if options.service_fallback {
         worker.members.freshness.track();
     }
-    worker.members.set_tcp_timeout(Duration::from_secs(common.tcp_timeout.into()));
+    configure(&worker, common);
     worker.members.set_locality(Locality { node: options.node.clone(), zone: options.zone.clone() });
     loader.get_or_init(|| Arc::clone(&worker.loader));
     worker.loader.set_quarantine(startup.quarantine.clone().unwrap_or_default()).await;
@@ -162,13 +169,20 @@ pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Resu
     let rules = AddressRules::for_this_host(common.allow_loopback);
     let buffers = buffers(common, &telemetry);
     let worker = Worker::new(source, keys, Sockets::Own, rules, telemetry, buffers, common.drain_timeout)?;
-    worker.members.set_tcp_timeout(Duration::from_secs(common.tcp_timeout.into()));
+    configure(&worker, common);
     let admin = open_admin(common.admin.as_deref())?;
     let response = worker.loader.reload(&ReloadRequest::default()).await?;
     for fault in response.not_live {
         tracing::warn!(resource = %fault.resource, code = %fault.code, why = fault.message, "resource is not live");
     }
     serve(&worker, admin, common.drain_timeout, signals, Some(hangup)).await
+}
+
+fn configure(worker: &Worker, common: &Common) {
+    worker.members.set_tcp_timeout(Duration::from_secs(common.tcp_timeout.into()));
+    if let Some(settings) = common.rate_limit_store.settings() {
+        tokio::spawn(Arc::clone(&worker.rate_limit_store).maintain(settings));
+    }
 }
 
 fn buffers(common: &Common, telemetry: &Telemetry) -> Arc<Buffers> {

@@ -102,6 +102,9 @@ impl<'a> Admission<'a> {
                     let request = Counted { address, headers, claim, fragment: incoming.fragment };
                     if let Some(limits) = &checks.policies()[at].payload.limits {
                         slots.extend(limits.take(request, clock::now_ns())?);
+                        if limits.is_fleet_wide() {
+                            Box::pin(limits.take_in_fleet(request)).await?;
+                        }
                     }
                 }
                 // Boxed to keep the future small for requests that need no credentials.

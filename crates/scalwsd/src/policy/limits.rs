@@ -1,4 +1,6 @@
 //! Limits the request rate (GCRA, ITU-T I.371) and the concurrent requests of each client.
+//!
+//! Every limit is counted in this process. The rates of a fleet-wide limit are then also counted in the store.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -7,14 +9,17 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use config::{FragmentName, LimitKey, Name, PolicyName};
+use config::{FragmentName, LimitKey, Name, ObjectRef, PolicyName};
 use http::{HeaderMap, StatusCode};
 use parking_lot::{Mutex, MutexGuard};
+use proxy_api::Digest;
 use router::{Networks, Reason};
 
 use super::Denial;
 use super::jwt::Claims;
+use super::rate_limit_store::{Decision, RateLimitStore, StoredRate};
 use crate::budget::client_key;
+use crate::clock;
 use crate::protocol::headers::only_value;
 use crate::resource::Fault;
 
@@ -33,6 +38,14 @@ pub(super) struct Counted<'a> {
     /// The [`Limits::hash_claim`] of the token that the policy has validated.
     pub(super) claim: Option<u64>,
     pub(super) fragment: &'a Name,
+}
+
+/// What identifies the client of a request.
+#[derive(Hash)]
+enum Client<'a> {
+    Header(&'a [u8]),
+    Claim(u64),
+    Address(IpAddr),
 }
 
 /// One table for all policies, so that the memory bound does not depend on their number.
@@ -61,6 +74,14 @@ pub(super) struct Limits {
     key: Option<LimitKey>,
     per_route: bool,
     counters: Arc<Counters>,
+    fleet_wide: Option<FleetWide>,
+}
+
+#[derive(Debug)]
+struct FleetWide {
+    store: Arc<RateLimitStore>,
+    namespace: Arc<str>,
+    policy: Name,
 }
 
 #[derive(Debug)]
@@ -105,7 +126,12 @@ impl Shard {
 }
 
 impl Limits {
-    pub(super) fn build(name: &PolicyName, limits: &config::Limits, counters: &Arc<Counters>) -> Result<Limits, Fault> {
+    pub(super) fn build(
+        name: &PolicyName,
+        limits: &config::Limits,
+        counters: &Arc<Counters>,
+        store: &Arc<RateLimitStore>,
+    ) -> Result<Limits, Fault> {
         let rate = |rate: &config::Rate| {
             let interval_ns = u64::from(rate.seconds) * 1_000_000_000 / u64::from(rate.requests.max(1));
             let tolerance_ns = interval_ns.saturating_mul(rate.burst.into());
@@ -114,8 +140,8 @@ impl Limits {
             Rate { id, interval_ns, tolerance_ns }
         };
         let mut rates: Vec<Rate> = limits.rates.iter().map(rate).collect();
-        rates.sort_unstable_by_key(|rate| rate.id);
-        rates.dedup_by_key(|rate| rate.id);
+        rates.sort_unstable_by_key(|rate| (rate.interval_ns, rate.tolerance_ns));
+        rates.dedup_by_key(|rate| (rate.interval_ns, rate.tolerance_ns));
         Ok(Limits {
             id: counters.hasher.hash_one(name),
             rates: rates.into(),
@@ -126,6 +152,11 @@ impl Limits {
             key: limits.key.clone(),
             per_route: limits.per_route,
             counters: Arc::clone(counters),
+            fleet_wide: limits.fleet_wide.then(|| FleetWide {
+                store: Arc::clone(store),
+                namespace: name.namespace[..].into(),
+                policy: name.to_name(),
+            }),
         })
     }
 
@@ -134,21 +165,24 @@ impl Limits {
     pub(super) fn hash_claim(&self, claims: &Claims) -> Option<u64> {
         let Some(LimitKey::Claim(name)) = &self.key else { return None };
         // Two issuers may have a subject of the same name.
-        Some(self.counters.hasher.hash_one((claims.text("iss"), claims.text(name)?)))
+        let subject = serde_json::to_vec(&(claims.text("iss"), claims.text(name)?)).ok()?;
+        Some(u64::from_le_bytes(*Digest::of(&subject).0.first_chunk()?))
     }
 
-    /// Returns the hash that identifies the client of a request.
-    fn client(&self, request: Counted<'_>) -> u64 {
-        let route = self.per_route.then(|| FragmentName::from_name(request.fragment).ok().map(|name| name.source));
-        let hasher = &self.counters.hasher;
+    /// Returns the route, if the limits count per route, and the client of a request.
+    fn identify<'a>(&self, request: Counted<'a>) -> (Option<ObjectRef>, Client<'a>) {
+        let route = if self.per_route { FragmentName::from_name(request.fragment).ok() } else { None };
         let keyed = match &self.key {
             None => None,
-            Some(LimitKey::Header(name)) => {
-                only_value(request.headers, name).map(|value| hasher.hash_one((&route, "header", value)))
-            }
-            Some(LimitKey::Claim(_)) => request.claim.map(|claim| hasher.hash_one((&route, "claim", claim))),
+            Some(LimitKey::Header(name)) => only_value(request.headers, name).map(|it| Client::Header(it.as_bytes())),
+            Some(LimitKey::Claim(_)) => request.claim.map(Client::Claim),
         };
-        keyed.unwrap_or_else(|| hasher.hash_one((&route, "address", client_key(request.address))))
+        (route.map(|name| name.source), keyed.unwrap_or(Client::Address(client_key(request.address))))
+    }
+
+    /// Returns the hash that identifies the client of a request in this process.
+    fn client(&self, request: Counted<'_>) -> u64 {
+        self.counters.hasher.hash_one(self.identify(request))
     }
 
     /// Counts a request against all limits, or against none if it exceeds one.
@@ -164,7 +198,7 @@ impl Limits {
         }
         let owed = |rate: &Rate| shard.due.get(&(rate.id, client)).map_or(0, |due| due.saturating_sub(now_ns));
         if self.rates.iter().any(|rate| owed(rate) > rate.tolerance_ns) {
-            return Err(Denial::new(Reason::Rate, self.status, "rate limit exceeded"));
+            return Err(self.rate_exceeded());
         }
         if shard.due.len() + self.rates.len() > SHARD_MAX {
             shard.evict(now_ns);
@@ -178,6 +212,52 @@ impl Limits {
         }
         *shard.in_flight.entry(key).or_default() += 1;
         Ok(Some(Slot { counters: Arc::clone(&self.counters), key }))
+    }
+
+    fn rate_exceeded(&self) -> Denial {
+        Denial::new(Reason::Rate, self.status, "rate limit exceeded")
+    }
+
+    pub(super) fn is_fleet_wide(&self) -> bool {
+        self.fleet_wide.is_some()
+    }
+
+    /// Counts a request that [`Limits::take`] has admitted in the store. Without the store's decision, it passes.
+    pub(super) async fn take_in_fleet(&self, request: Counted<'_>) -> Result<(), Denial> {
+        let Some(FleetWide { store, namespace, policy }) = &self.fleet_wide else { return Ok(()) };
+        if self.exempt.contains(request.address) {
+            return Ok(());
+        }
+        let Some(decision) = store.take(namespace, &self.stored_rates(policy, request)).await else { return Ok(()) };
+        self.record(request, &decision, clock::now_ns());
+        if decision.is_admitted { Ok(()) } else { Err(self.rate_exceeded()) }
+    }
+
+    /// Names the counters with a hash that is the same on every proxy, and reveals no header value to the store.
+    fn stored_rates(&self, policy: &Name, request: Counted<'_>) -> Vec<StoredRate> {
+        let (route, client) = self.identify(request);
+        let route = route.map(|route| route.to_string()).unwrap_or_default();
+        let client = match client {
+            Client::Header(value) => Digest::of(value).to_string(),
+            Client::Claim(hash) => hash.to_string(),
+            Client::Address(address) => address.to_string(),
+        };
+        let stored = |&Rate { interval_ns, tolerance_ns, .. }| {
+            let name = format!("{policy}\n{route}\n{client}\n{interval_ns}\n{tolerance_ns}");
+            StoredRate { counter: Digest::of(name.as_bytes()).0[..16].to_vec(), interval_ns, tolerance_ns }
+        };
+        self.rates.iter().map(stored).collect()
+    }
+
+    /// Raises the local counters to those of the fleet. This proxy then denies the client without asking the store.
+    fn record(&self, request: Counted<'_>, decision: &Decision, now_ns: u64) {
+        let client = self.client(request);
+        let mut shard = self.counters.shard((self.id, client));
+        for (rate, debt_ns) in self.rates.iter().zip(&decision.debts_ns) {
+            let Some(due) = shard.due.get_mut(&(rate.id, client)) else { continue };
+            let refund_ns = if decision.is_admitted { 0 } else { rate.interval_ns };
+            *due = due.saturating_sub(refund_ns).max(now_ns.saturating_add(*debt_ns));
+        }
     }
 }
 
@@ -202,9 +282,16 @@ mod tests {
     fn limits(rates: &[(u32, u32, u32)]) -> Limits {
         let name = PolicyName { namespace: "t".into(), name: "p".into(), variant: String::new() };
         let rates = rates.iter().map(|&(requests, seconds, burst)| config::Rate { requests, seconds, burst }).collect();
-        let limits =
-            config::Limits { rates, concurrent: None, exempt: Vec::new(), status: 503, key: None, per_route: false };
-        Limits::build(&name, &limits, &Arc::default()).unwrap()
+        let limits = config::Limits {
+            rates,
+            concurrent: None,
+            exempt: Vec::new(),
+            status: 503,
+            key: None,
+            per_route: false,
+            fleet_wide: false,
+        };
+        Limits::build(&name, &limits, &Arc::default(), &Arc::default()).unwrap()
     }
 
     fn from(address: IpAddr) -> Counted<'static> {
@@ -257,6 +344,28 @@ mod tests {
         }
         assert_eq!(passing(&limits, 0), 0, "the heavy client was forgotten");
         assert!(shard().due.contains_key(&light), "another policy lost its client");
+    }
+
+    #[test]
+    fn the_stores_decision_raises_the_local_counter_and_never_lowers_it() {
+        const SECOND: u64 = 1_000_000_000;
+        // Whether the store admitted the request, the debt in the fleet, and how many more pass locally.
+        for (is_admitted, debt_s, expected) in [(true, 0, 9), (true, 4, 6), (false, 10, 0), (false, 0, 10)] {
+            let limits = limits(&[(1, 1, 9)]);
+            limits.take(address(0), 0).unwrap();
+            limits.record(address(0), &Decision { is_admitted, debts_ns: vec![debt_s * SECOND] }, 0);
+            assert_eq!(passing(&limits, 0), expected, "{is_admitted}, {debt_s} s");
+        }
+    }
+
+    #[test]
+    fn stored_counters_are_equal_across_proxies_and_differ_by_policy_rate_and_client() {
+        let counter = |policy: u16, requests, client| {
+            let policy = config::ListenerName::tcp(policy).to_name();
+            limits(&[(requests, 1, 0)]).stored_rates(&policy, address(client)).remove(0).counter
+        };
+        assert_eq!(counter(1, 1, 1), counter(1, 1, 1));
+        assert!(![counter(2, 1, 1), counter(1, 2, 1), counter(1, 1, 2)].contains(&counter(1, 1, 1)));
     }
 
     #[test]

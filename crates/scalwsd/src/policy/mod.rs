@@ -10,6 +10,7 @@ mod external;
 mod header_changes;
 mod jwt;
 mod limits;
+mod rate_limit_store;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ pub(crate) use self::header_changes::expand_headers;
 use self::jwt::{Jwt, KeyCaches};
 pub use self::limits::Slot;
 use self::limits::{Counters, Limits};
+pub use self::rate_limit_store::{RateLimitStore, StoreSettings};
 use crate::protocol::headers::Origin;
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
@@ -72,13 +74,14 @@ impl Policies {
         body: &PolicyBody,
         pools: &Pools,
         keys: &Keys,
+        store: &Arc<RateLimitStore>,
     ) -> Result<(), Fault> {
         // Keeps the login and key caches alive until the new policy references them.
         let _before = self.live.remove(&name.to_name());
         let basic = body.basic.as_ref().map(|basic| Basic::build(&name.namespace, basic, keys, &mut self.verifiers));
         let jwt = body.jwt.as_ref().map(|jwt| Jwt::build(jwt, pools, keys, &mut self.key_caches));
         let external = body.external.as_ref().map(|external| External::build(external, pools, keys));
-        let limits = body.limits.as_ref().map(|limits| Limits::build(name, limits, &self.counters));
+        let limits = body.limits.as_ref().map(|limits| Limits::build(name, limits, &self.counters, store));
         let state = PolicyState {
             basic: basic.transpose()?.map(Box::new),
             jwt: jwt.transpose()?.map(Box::new),

@@ -374,6 +374,7 @@ impl Inner {
             keys: Keys::Memory(read.keys.clone()),
             buffers: Arc::clone(&self.builder.buffers),
             outliers: Arc::default(),
+            rate_limit_store: Arc::default(),
         };
         let mut state = State::default();
         // A panic only affects the scratch state. Aborting would lose the previous configuration for good.

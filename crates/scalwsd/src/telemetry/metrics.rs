@@ -84,6 +84,10 @@ pub struct Metrics {
     pub endpoints_stale_seconds: Gauge<f64, AtomicU64>,
     /// Requests and streams that were sent to a cluster IP.
     pub service_fallbacks: Counter,
+    /// Requests that passed the local check of a fleet-wide rate limit.
+    pub store_checks: Counter,
+    /// Those that were admitted without a decision of the store.
+    pub store_fallbacks: Counter,
     /// Open upgraded (WebSocket) connections.
     pub tunnels_active: Gauge,
     /// Response body bytes.
@@ -205,6 +209,16 @@ impl Metrics {
                 r,
                 "service_fallbacks",
                 "Requests, streams and UDP flows sent to a Service's cluster IP because its endpoints were stale",
+            ),
+            store_checks: counter(
+                r,
+                "rate_limit_store_checks",
+                "Requests that passed the local check of a fleet-wide rate limit",
+            ),
+            store_fallbacks: counter(
+                r,
+                "rate_limit_store_fallbacks",
+                "Requests admitted by the local check alone, because the rate limit store was slow, down or not configured",
             ),
             tunnels_active: gauge(r, "tunnels_active", "Open upgraded (WebSocket) connections"),
             bytes_sent: counter(r, "response_bytes", "Response body bytes sent"),

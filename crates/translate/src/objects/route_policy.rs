@@ -209,6 +209,9 @@ pub struct PolicyLimits {
     /// Counts separately for each Ingress or route. Otherwise all routes of the policy share the counters.
     #[serde(skip_serializing_if = "is_default")]
     pub per_route: bool,
+    /// Applies the rates to all proxies together, if the fleet has a rate limit store. Otherwise each proxy counts alone.
+    #[serde(skip_serializing_if = "is_default")]
+    pub fleet_wide: bool,
 }
 
 /// A rate of requests.

@@ -298,6 +298,8 @@ fn limits(spec: &PolicyLimits, has_jwt: bool) -> Parsed<Limits> {
     let status = spec.status_code.unwrap_or(429);
     if spec.concurrent == Some(0) || (rates.is_empty() && spec.concurrent.is_none()) {
         return invalid("spec.limits", "set rates, or concurrent to at least 1");
+    } else if spec.fleet_wide && rates.is_empty() {
+        return invalid("spec.limits.fleetWide", "applies only to rates; set rates, or remove it");
     } else if !(400..=599).contains(&status) {
         return invalid("spec.limits.statusCode", format!("{status} is not a status from 400 to 599"));
     }
@@ -309,7 +311,15 @@ fn limits(spec: &PolicyLimits, has_jwt: bool) -> Parsed<Limits> {
         (None, Some(_)) => return invalid("spec.limits.byClaim", "set jwt in the same policy"),
         (Some(_), Some(_)) => return invalid("spec.limits", "set at most one of byHeader and byClaim"),
     };
-    Ok(Limits { rates, concurrent: spec.concurrent, exempt, status, key, per_route: spec.per_route })
+    Ok(Limits {
+        rates,
+        concurrent: spec.concurrent,
+        exempt,
+        status,
+        key,
+        per_route: spec.per_route,
+        fleet_wide: spec.fleet_wide,
+    })
 }
 
 fn cors(spec: &PolicyCors) -> Parsed<Cors> {

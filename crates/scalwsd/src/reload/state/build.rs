@@ -10,6 +10,7 @@ use router::Fragment;
 
 use super::{Batch, State};
 use crate::budget::BackendId;
+use crate::policy::RateLimitStore;
 use crate::protocol::body::{Account, Buffers};
 use crate::resource::{Fault, Keys};
 use crate::snapshot::{Handshake, Host, Listener, ListenerOptions, Protocol, route};
@@ -36,6 +37,8 @@ pub struct Builder {
     pub buffers: Arc<Buffers>,
     /// Counts the ejections of members.
     pub outliers: Arc<OutlierMetrics>,
+    /// Counts fleet-wide rate limits.
+    pub rate_limit_store: Arc<RateLimitStore>,
 }
 
 impl Builder {
@@ -79,7 +82,7 @@ impl Builder {
                 Ok(())
             }
             (TypedName::Policy(name), Some(Body::Policy(body))) => {
-                state.policies.build(&name, &body, &state.pools, &self.keys)
+                state.policies.build(&name, &body, &state.pools, &self.keys, &self.rate_limit_store)
             }
             (TypedName::Policy(name), _) => {
                 state.policies.remove(&name);

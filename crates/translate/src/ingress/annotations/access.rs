@@ -301,6 +301,7 @@ fn limits(reader: &mut Reader<'_>) -> Option<Limits> {
         status: reader.settings.ingress.limit_status_code,
         key: None,
         per_route: false,
+        fleet_wide: false,
     })
 }
 

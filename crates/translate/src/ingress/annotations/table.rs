@@ -444,7 +444,7 @@ table! {
         "secure-backends": Refused, "no longer supported; use backend-protocol: HTTPS";
         "secure-verify-ca-secret": Refused, "no longer supported; use proxy-ssl-secret";
         "session-cookie-hash": Harmless, "the value of the affinity cookie is opaque";
-        "global-rate-limit": Ignored, "limits are counted per proxy; use limit-rps or limit-rpm";
+        "global-rate-limit": Ignored, "use a RoutePolicy with limits.fleetWide";
         "enable-opentracing": Ignored, "OpenTracing is not supported; use enable-opentelemetry";
         "lua-resty-waf": Snippet, "Lua is not supported; run a web application firewall in front of the fleet";
     }
