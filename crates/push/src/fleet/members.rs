@@ -1,6 +1,7 @@
 //! Stores the member sets of a fleet, with a short history for deltas.
 
 mod batch;
+mod bucket_history;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -10,6 +11,7 @@ use proxy_api::{Digest, MemberTree};
 use crate::limits;
 use batch::EncodedUpdate;
 pub use batch::{MemberBatch, UpdateSize};
+use bucket_history::BucketHistory;
 
 /// Number of previous states kept per set.
 const PAST: usize = 4;
@@ -158,6 +160,7 @@ pub struct MemberSets {
     root: Option<Digest>,
     /// The roots of recent publications and their versions, oldest first.
     roots: VecDeque<(Digest, u64)>,
+    buckets: BucketHistory,
     version: u64,
     at_root: u64,
     /// Sets that have [`MemberSet::with_root`].
@@ -292,6 +295,7 @@ impl MemberSets {
                 self.roots.pop_front();
             }
             self.roots.push_back((root, self.version));
+            self.buckets.record(self.tree.bucket_digests(), self.version);
         }
     }
 
@@ -324,6 +328,12 @@ impl MemberSets {
     pub fn version_of(&self, root: Digest) -> Option<u64> {
         let recent = || self.roots.iter().rev().find(|(earlier, _)| *earlier == root).map(|(_, version)| *version);
         (root == self.root()).then_some(self.version).or_else(recent)
+    }
+
+    /// Returns, for each bucket, a recent member version at which it had the agent's digest and since which all changes
+    /// are known.
+    pub fn bucket_versions(&self, agent: &[Digest]) -> [Option<u64>; 256] {
+        self.buckets.versions_of(agent).map(|version| version.filter(|version| self.remembers(*version)))
     }
 
     /// Returns the digest tree.

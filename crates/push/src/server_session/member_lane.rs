@@ -1,6 +1,7 @@
 //! Tracks which member sets an agent has and sends it updates.
 
 mod batch;
+mod resync;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -15,8 +16,6 @@ use crate::wire::{self, ProtocolError};
 
 /// Timeout after which a request for buckets or sets is repeated.
 const REQUEST_RETRY_MS: u64 = 10_000;
-/// Maximum number of sets in the response to one request.
-const LISTED: usize = 262_144;
 /// Maximum number of sent versions to track until the stream catches up.
 const RECENT: usize = 4_096;
 /// Collections with a larger capacity are freed when they become empty.
@@ -387,51 +386,6 @@ impl MemberLane {
     pub(super) fn still_refused(&mut self) -> Option<Vec<Arc<str>>> {
         let notified = std::mem::replace(&mut self.refusal_reported, !self.refused.is_empty());
         notified.then(|| self.refused.keys().cloned().collect())
-    }
-
-    /// Compares the agent's bucket digests with the fleet's.
-    pub(super) fn buckets(&mut self, agent: &[Digest], fleet: &mut Fleet) {
-        let ours = fleet.member_bucket_digests();
-        let differing: Vec<u8> =
-            (0..=u8::MAX).filter(|number| agent.get(usize::from(*number)) != ours.get(usize::from(*number))).collect();
-        self.baseline = if differing.is_empty() { Baseline::Known } else { Baseline::NeedSets(differing) };
-    }
-
-    /// Handles one page of the response to `SendMemberSets`.
-    pub(super) fn sets(
-        &mut self,
-        sets: Vec<(Arc<str>, Digest)>,
-        last: bool,
-        fleet: &Fleet,
-    ) -> Result<(), ProtocolError> {
-        // Ignore the response to an obsolete request.
-        let Baseline::AwaitingSets(buckets, got, _) = &mut self.baseline else { return Ok(()) };
-        got.extend(sets);
-        if got.len() > LISTED {
-            return Err(ProtocolError("too many member sets"));
-        }
-        if !last {
-            return Ok(());
-        }
-        let buckets = std::mem::take(buckets);
-        let got = std::mem::take(got);
-        self.baseline = Baseline::Known;
-        let sets = fleet.members();
-        for number in buckets {
-            for (name, digest) in sets.tree().bucket(number) {
-                if got.get(name) != Some(digest) {
-                    self.resend.insert(Arc::clone(name));
-                }
-            }
-        }
-        for (name, digest) in got {
-            if sets.tree().get(&name).is_none() {
-                // The agent's configuration may reference an unknown set, so drop it only after the current root.
-                let after = sets.get(&name).and_then(MemberSet::gone).map_or(fleet.serial(), |gone| gone.after);
-                self.drops.insert(name, PendingDrop { after, digest: Some(digest) });
-            }
-        }
-        Ok(())
     }
 }
 

@@ -272,7 +272,9 @@ fn an_agent_of_protocol_1_gets_one_message_per_set() {
 /// changes.
 #[test]
 fn an_agent_with_a_recent_member_root_gets_what_it_missed_without_listing_its_sets() {
-    for (missed, is_recent) in [(0, true), (1, true), (500, true), (4_093, true), (4_094, false)] {
+    for (missed, is_recent) in
+        [(0, true), (1, true), (500, true), (4_093, true), (4_094, true), (8_189, true), (8_300, false)]
+    {
         // The follower reached the agent's state in other steps, so the two do not agree on versions.
         let (mut leader, mut follower) = (fleet(), fleet());
         follower.publish(endpoint(0, 9_999));

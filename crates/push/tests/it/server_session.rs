@@ -863,14 +863,14 @@ fn sets_that_differ_after_a_reconnect_are_found_bucket_by_bucket() {
     fixture.fleet.publish(set("s1", &["10.9.9.9:80"]));
     assert_eq!(fixture.names(), ["Members"]);
     fixture.receive(Up::MemberBuckets(MemberBuckets { bucket_digests }));
-    let messages = fixture.poll_all();
-    let [Down::SendMemberSets(question)] = &messages[..] else { panic!("{messages:?}") };
-    assert!(question.buckets.len() <= 4);
+    let mut messages = fixture.poll_all();
+    let Down::SendMemberSets(question) = messages.remove(0) else { panic!("{messages:?}") };
+    assert_eq!(question.buckets.len(), 2, "only the buckets of s7 and stray never had these digests");
     let sets = question.buckets.iter().flat_map(|number| tree.bucket(*number)).collect::<Vec<_>>();
     let sets =
         sets.into_iter().map(|(name, digest)| proto::v1::MemberSet { name: name.to_string(), digest: raw(*digest) });
     fixture.receive(Up::MemberSets(proto::v1::MemberSets { sets: sets.collect(), last: true }));
-    let messages = fixture.poll_all();
+    messages.extend(fixture.poll_all());
     let mut sent: Vec<&str> = messages
         .iter()
         .map(|message| match message {
@@ -887,6 +887,35 @@ fn sets_that_differ_after_a_reconnect_are_found_bucket_by_bucket() {
         ["s7", "s9", "stray"],
         "the stray one goes: the agent is at the present root, which does not name it"
     );
+}
+
+#[test]
+fn an_agent_whose_member_root_this_leader_never_published_gets_only_what_changed() {
+    let mut fixture = Fixture::new(put("a", "1"));
+    let mut tree = MemberTree::default();
+    let mut agent_has = |name: &str, member| tree.insert(name.into(), proxy_api::digest::members(name, [member]));
+    for name in (0..2_000).map(|n| format!("s{n}")) {
+        fixture.fleet.publish(set(&name, &["10.0.0.1:80"]));
+        agent_has(&name, "10.0.0.1:80");
+    }
+    // The previous leader sent only the first of two changes that this one publishes together.
+    agent_has("s1", "10.0.0.2:80");
+    let members = ["s1", "s2"].iter().flat_map(|name| set(name, &["10.0.0.2:80"]).members).collect();
+    for change in [FleetChange { members, ..FleetChange::default() }, set("new", &[]), gone("s3"), set("s4", &[])] {
+        fixture.fleet.publish(change);
+    }
+    let applied = Some(Version::new(4, 1).to_wire());
+    let applied_root = raw(fixture.fleet.root());
+    fixture.receive(Up::Hello(Hello { member_root: raw(tree.root()), applied, applied_root, ..hello() }));
+    assert_eq!(fixture.names(), ["Welcome", "SendMemberBuckets"]);
+    let bucket_digests = tree.bucket_digests().iter().flat_map(|digest| digest.0).collect();
+    fixture.receive(Up::MemberBuckets(MemberBuckets { bucket_digests }));
+    let describe = |message: &Down| match message {
+        Down::Members(members) => members.set_name.clone(),
+        Down::Drop(drop) => format!("drop {}", drop.set_name),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(fixture.poll_all().iter().map(describe).collect::<Vec<_>>(), ["drop s3", "new", "s2", "s4"]);
 }
 
 #[test]
