@@ -34,6 +34,8 @@ pub const MISSES: u64 = 3;
 pub const PUSH_MS: u64 = 10_000;
 /// Additional timeout per MiB.
 pub const PUSH_MS_PER_MIB: u64 = 1_000;
+/// Timeout of a push, from its last chunk, while the agent reports that it is applying it.
+pub const APPLY_MS: u64 = 120_000;
 /// Minimum average rate. A slower push times out even if it makes progress.
 pub const PUSH_BYTES_PER_S: u64 = 16 * 1024;
 /// Maximum bytes in flight on a stream, enforced by flow control.

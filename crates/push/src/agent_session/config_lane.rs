@@ -72,6 +72,11 @@ impl ConfigLane {
         self.applied.map(|(version, _)| version)
     }
 
+    /// Returns whether a complete transfer is being applied, or waits for its member sets.
+    pub(super) fn is_applying(&self) -> bool {
+        self.applying.is_some() || self.staging.as_ref().is_some_and(|staging| staging.complete.is_some())
+    }
+
     /// Rejects an epoch below the highest seen. Records a higher epoch before any of its messages take effect.
     pub(super) fn fence(&mut self, epoch: u64, out: &mut Vec<Effect>) -> Result<(), Stop> {
         if epoch < self.epoch {

@@ -411,6 +411,7 @@ impl AgentSession {
             member_root: wire::raw(&member_root(local)),
             proxy_down: self.proxy_down,
             traffic: sample.map(wire::traffic),
+            applying: self.config.is_applying(),
         };
         send(ToController::HeartbeatReply(reply), out);
     }

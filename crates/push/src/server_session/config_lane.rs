@@ -31,6 +31,8 @@ struct Transfer {
     last_progress: u64,
     /// Milliseconds allowed from then until the next chunk or the ACK.
     timeout_ms: u64,
+    /// The transfer does not time out before this, because the agent is applying it.
+    applying_until: u64,
     /// Chunks of the secrets that the agent requested.
     blobs: VecDeque<Bytes>,
     sent: u64,
@@ -277,6 +279,7 @@ impl ConfigLane {
             began: now,
             last_progress: now,
             timeout_ms,
+            applying_until: 0,
             blobs: VecDeque::new(),
             sent: whole.as_ref().map_or(0, |whole| whole.len() as u64),
             requested: false,
@@ -398,6 +401,15 @@ impl ConfigLane {
         Ok(())
     }
 
+    /// Handles the agent's report that it is applying a transfer. A resync would only add to its work.
+    pub(super) fn agent_applies(&mut self, now: u64) {
+        if let State::InFlight(flight) = &mut self.state
+            && flight.committed
+        {
+            flight.applying_until = (now + limits::PUSH_MS).min(flight.last_progress + limits::APPLY_MS);
+        }
+    }
+
     /// Starts a resync if the root in a heartbeat reply differs from the base.
     pub(super) fn compare(&mut self, root: Digest) {
         if matches!(self.state, State::Idle) && self.base.is_some_and(|base| base != root) {
@@ -424,7 +436,8 @@ impl Transfer {
     /// agent could keep it open forever by reading an occasional chunk.
     fn deadline(&self) -> u64 {
         let earned = self.sent.saturating_mul(1_000) / limits::PUSH_BYTES_PER_S;
-        self.last_progress.min(self.began.saturating_add(earned)).saturating_add(self.timeout_ms)
+        let stalled = self.last_progress.min(self.began.saturating_add(earned)).saturating_add(self.timeout_ms);
+        stalled.max(self.applying_until)
     }
 
     fn next(&mut self, now: u64) -> Option<Message> {

@@ -297,7 +297,7 @@ impl ServerSession {
                 self.events.push(Event::MembersRefused { set, code, message });
                 Ok(())
             }
-            FromAgent::HeartbeatReply(reply) => self.reply(reply, fleet),
+            FromAgent::HeartbeatReply(reply) => self.reply(now, reply, fleet),
             FromAgent::MemberBuckets(buckets) => {
                 lanes.members.buckets(&wire::buckets(&buckets.bucket_digests)?, fleet);
                 Ok(())

@@ -73,7 +73,7 @@ impl ServerSession {
         }
     }
 
-    pub(super) fn reply(&mut self, reply: HeartbeatReply, fleet: &Fleet) -> Result<(), ProtocolError> {
+    pub(super) fn reply(&mut self, now: u64, reply: HeartbeatReply, fleet: &Fleet) -> Result<(), ProtocolError> {
         let root = wire::digest(&reply.root)?;
         wire::digest(&reply.member_root)?;
         self.events.push(Event::HeartbeatReply { proxy_down: reply.proxy_down });
@@ -88,6 +88,9 @@ impl ServerSession {
         }
         if let (Phase::Live, Some(lanes)) = (&self.phase, &mut self.lanes) {
             lanes.config.compare(root);
+            if reply.applying {
+                lanes.config.agent_applies(now);
+            }
             // The reply repeats the latest ACK, so that a pause cannot last forever.
             if lanes.members.is_paused() {
                 lanes.members.acknowledge(reply.member_seq).map(|done| self.report_members(done))?;

@@ -103,6 +103,7 @@ fn up() -> impl Strategy<Value = Up> {
                 member_root,
                 proxy_down: member_seq % 2 == 1,
                 traffic: None,
+                applying: member_seq % 3 == 0,
             })
         }),
         bytes().prop_map(|bucket_digests| Up::MemberBuckets(MemberBuckets { bucket_digests })),

@@ -394,6 +394,21 @@ fn reply(fixture: &Fixture) -> proto::v1::HeartbeatReply {
 }
 
 #[test]
+fn an_agent_that_is_applying_a_push_is_resynced_only_after_two_minutes() {
+    for (applying, expected_s) in [(false, 10), (true, 120)] {
+        let mut fixture = Fixture::new(put("a", "1"));
+        fixture.receive(Up::Hello(hello()));
+        fixture.poll_all();
+        let resynced_after = (1..200).find(|_| {
+            fixture.receive(Up::HeartbeatReply(proto::v1::HeartbeatReply { applying, ..reply(&fixture) }));
+            fixture.later(1_000);
+            fixture.names().contains(&"Abort")
+        });
+        assert_eq!(resynced_after, Some(expected_s));
+    }
+}
+
+#[test]
 fn the_deadline_grows_with_the_size() {
     assert_eq!(limits::push_deadline_ms(0), 10_000);
     assert_eq!(limits::push_deadline_ms(30 << 20), 40_000);

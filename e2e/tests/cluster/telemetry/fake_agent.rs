@@ -13,7 +13,7 @@ use push::grpc::client::{self, Credentials, Link};
 use tokio::sync::Mutex;
 
 pub(crate) async fn send_message(link: &Link, message: Up) -> Result<()> {
-    Ok(link.send.send(AgentMessage { message: Some(message), took_us: 0 }).await?)
+    Ok(link.send.send(AgentMessage { message: Some(message), ..Default::default() }).await?)
 }
 
 fn no_members() -> Bytes {
