@@ -1,4 +1,5 @@
-//! Schedules writes round-robin across namespaces and FIFO within each.
+//! Schedules writes round-robin across namespaces. Within each, the oldest and the newest alternate, so that a backlog
+//! drains without delaying the object that someone has just applied.
 //!
 //! The queue holds keys, not contents, so a write always uses the latest state. Times are monotonic microseconds.
 
@@ -111,6 +112,8 @@ pub(super) struct Queue {
     last_ticket: u64,
     /// The namespace that had the last turn.
     served: Box<str>,
+    /// Whether this round takes the newest key of each namespace.
+    takes_newest: bool,
     depth: usize,
 }
 
@@ -125,6 +128,7 @@ impl Queue {
             timers: BTreeSet::new(),
             last_ticket: 0,
             served: Box::default(),
+            takes_newest: false,
             depth: 0,
         }
     }
@@ -226,8 +230,13 @@ impl Queue {
         if now < self.bucket.token_at(self.limits.all).max(self.paused_until) {
             return None;
         }
-        let later = self.ready.range((Bound::Excluded((self.served.clone(), u64::MAX)), Bound::Unbounded));
-        let slot = later.chain(&self.ready).next()?.0.clone();
+        let later = self.ready.range((Bound::Excluded((self.served.clone(), u64::MAX)), Bound::Unbounded)).next();
+        let (oldest, _) = later.or(self.ready.first_key_value())?;
+        if later.is_none() {
+            self.takes_newest = !self.takes_newest;
+        }
+        let (newest, _) = self.ready.range(..=(oldest.0.clone(), u64::MAX)).next_back()?;
+        let slot = if self.takes_newest { newest.clone() } else { oldest.clone() };
         let key = self.ready.remove(&slot)?;
         self.served = slot.0;
         self.entries.get_mut(&key)?.slot = Slot::Checking;
@@ -292,7 +301,19 @@ mod tests {
         keys.for_each(|key| queue.schedule(&key, &WRITE, 0));
         assert_eq!(queue.depth(), 1_001);
         let turns = [(); 4].map(|()| queue.pop_ready(0).unwrap());
-        assert_eq!(turns, [key("loud", 0), key("quiet", 0), key("loud", 1), key("loud", 2)]);
+        assert_eq!(turns, [key("loud", 0), key("quiet", 0), key("loud", 999), key("loud", 1)]);
+    }
+
+    #[test]
+    fn a_new_object_waits_for_at_most_two_rounds_whatever_the_backlog() {
+        for namespaces in 1..=3 {
+            let mut queue = Queue::new(LIMITS);
+            (0..40_000).for_each(|name| queue.schedule(&key(name % namespaces, name), &WRITE, 0));
+            for new in (40_000..40_010).map(|name| key(name % namespaces, name)) {
+                queue.schedule(&new, &WRITE, 0);
+                assert!((0..2 * namespaces).any(|_| queue.pop_ready(0).unwrap() == new), "{namespaces} namespaces");
+            }
+        }
     }
 
     #[test]
