@@ -118,6 +118,8 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("fleet.service.type=NodePort,fleet.service.loadBalancerSourceRanges={::/0}", "loadBalancerSourceRanges"),
         (r"fleet.podLabels.app\.kubernetes\.io/component=x", "component"),
         ("gatewayFleets.enabled=true,fleet.podSecurityContext.runAsUser=0", "gatewayFleets.pod.podSecurityContext"),
+        ("fleet.rateLimitStore.url=redis://:secret@store", "fleet.rateLimitStore.url"),
+        ("fleet.rateLimitStore.url=redis://store,fleet.rateLimitStore.ca.secretName=a", "fleet.rateLimitStore.ca"),
         ("tracing.endpoint=otel:4317", "tracing.endpoint"),
         ("tracing.endpoint=http://otel,tracing.ca.secretName=a", "tracing.endpoint"),
         ("tracing.endpoint=https://otel,tracing.ca.secretName=a,tracing.ca.configMapName=a", "tracing.ca"),
@@ -180,6 +182,24 @@ fn the_proxies_of_gateways_never_use_the_ports_of_the_node() -> Result<()> {
         ensure!(workload["metadata"]["name"] == "scalws-default", "{value}: {workload:#}");
         // A new pod would wait forever for the ports of the old one.
         ensure!(workload["spec"]["strategy"]["rollingUpdate"]["maxSurge"] == 0, "{value}: {workload:#}");
+    }
+    Ok(())
+}
+
+#[test]
+fn only_the_shared_fleet_gets_the_rate_limit_store() -> Result<()> {
+    let values = format!("--values={}", root().join("examples/rate-limit-store/values.yaml").display());
+    let Some(mut objects) = release(&[&values, "--set=gatewayFleets.enabled=true"]).transpose()? else { return Ok(()) };
+    objects.retain(|object| object.to_string().contains("rate-limit-store"));
+    let [workload] = &objects[..] else { anyhow::bail!("{objects:#?}") };
+    let env = workload["spec"]["template"]["spec"]["containers"][0]["env"].as_array().context("no env")?;
+    for (name, value) in [
+        ("SCALWS_FLEET", "scalws-system/default"),
+        ("SCALWS_RATE_LIMIT_STORE", "rediss://rate-limit-store:6379"),
+        ("SCALWS_RATE_LIMIT_CA_FILE", "/etc/scalws/rate-limit-store/ca"),
+        ("SCALWS_RATE_LIMIT_PASSWORD_FILE", "/etc/scalws/rate-limit-store/password"),
+    ] {
+        ensure!(env.contains(&json!({"name": name, "value": value})), "{name}: {env:#?}");
     }
     Ok(())
 }

@@ -95,6 +95,7 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (json!({"loadBalancing": {"algorithm": "RoundRobin", "header": "a"}}), "spec.loadBalancing: set at most"),
         (json!({"loadBalancing": {"algorithm": "ConsistentHash", "cookie": "a b"}}), "spec.loadBalancing.cookie"),
         (json!({"compression": {"encodings": ["gzip"], "types": ["html"]}}), "spec.compression: types"),
+        (json!({"limits": {"concurrent": 1, "fleetWide": true}}), "spec.limits.fleetWide"),
         (json!({"limits": {"concurrent": 1, "byClaim": "sub"}}), "spec.limits.byClaim"),
         (json!({"limits": {"concurrent": 1, "byHeader": "a b"}}), "spec.limits.byHeader"),
         (with_jwt("requiredClaims", json!([{"claim": "a", "values": []}])), "spec.jwt.requiredClaims[0].values"),

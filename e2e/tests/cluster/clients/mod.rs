@@ -5,4 +5,5 @@ mod h2spec;
 mod kubectl;
 mod program;
 mod python;
+mod rate_limit_store;
 mod streams;

@@ -28,10 +28,11 @@ const PROVISIONING: &str = "it needs a Gateway with its own fleet; gateway_api/p
 const WEBHOOK: &str = "it needs --webhook-listen; webhook.rs checks it";
 const FALLBACK: &str = "it needs --service-fallback and kube-proxy; nightly/outage.rs checks it";
 const OUTLIERS: &str = "it needs an endpoint that hangs for seconds; the tests of scalwsd move it";
+const STORE: &str = "it needs a fleet-wide rate limit; clients/rate_limit_store.rs checks it";
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 22] = [
+const STAY: [(&str, &str); 24] = [
     ("scalws_controller_webhook_requests", WEBHOOK),
     ("scalws_controller_webhook_review_seconds", WEBHOOK),
     ("scalws_controller_acme_hosts", ACME),
@@ -49,6 +50,8 @@ const STAY: [(&str, &str); 22] = [
     ("scalwsd_overload_refusals", "it needs an overloaded proxy; the tests of scalwsd move it"),
     ("scalwsd_upstream_retries_refused", "it needs over 10 retries to one backend; the tests of scalwsd move it"),
     ("scalwsd_connections_undrained", "it needs a proxy that shuts down; monitoring/outages.rs checks it"),
+    ("scalwsd_rate_limit_store_checks", STORE),
+    ("scalwsd_rate_limit_store_fallbacks", STORE),
     ("scalwsd_streams", STREAMS),
     ("scalwsd_streams_active", STREAMS),
     ("scalwsd_stream_bytes", STREAMS),
