@@ -19,6 +19,8 @@ enum Benchmark {
     Translate,
     /// Cost of pushing one change to many agents through a real controller
     Push,
+    /// Time until the last of 1, 10 and 100 real proxies serves, after they start and after a change
+    Replicas,
     /// Controller loss, cold start and proxy restart in a large fleet
     Fleet,
     /// Memory and idle CPU usage
@@ -58,6 +60,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Route => "route",
         Benchmark::Translate => "translate",
         Benchmark::Push => "push",
+        Benchmark::Replicas => "replicas",
         Benchmark::Fleet => "fleet",
         Benchmark::Footprint => "footprint",
         Benchmark::Cluster => "cluster",

@@ -45,6 +45,12 @@ impl Network {
     pub fn enter(&self) -> Result<()> {
         enter(&format!("/run/netns/{}", self.0))
     }
+
+    /// Calls `work` on a thread in the namespace.
+    pub fn run<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+        let result = std::thread::scope(|scope| scope.spawn(|| self.enter().and_then(|()| work())).join());
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
 }
 
 /// Moves this thread and its future children into the network namespace of a process.

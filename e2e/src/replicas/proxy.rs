@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result};
 use tempfile::TempDir;
 
+use crate::machine::network::Network;
 use crate::process::{ChildGuard, Process, children_of, program, tail};
 use crate::swarm::usage;
 
@@ -33,6 +34,19 @@ impl Proxy {
         token: &str,
         log: Option<&str>,
     ) -> Result<Proxy> {
+        Proxy::start_in(None, dir, controllers, ports, ca_file, token, log)
+    }
+
+    /// Like [`Self::start_logging`], with `scalwsd` in a network namespace of its own.
+    pub fn start_in(
+        network: Option<&Network>,
+        dir: &Path,
+        controllers: &[String],
+        ports: [u16; 2],
+        ca_file: &Path,
+        token: &str,
+        log: Option<&str>,
+    ) -> Result<Proxy> {
         let volume = tempfile::tempdir_in("/dev/shm")?;
         let logs = dir.join("proxy.log");
         let join = volume.path().join("join-token");
@@ -42,7 +56,10 @@ impl Proxy {
         let mut scalwsd = Command::new(program("scalwsd")?);
         scalwsd.arg("run").arg("--volume").arg(proxy.volume.path()).arg("--admin").arg(&admin);
         scalwsd.args(["--access-log", "off"]).envs(log.map(|filter| ("SCALWS_LOG", filter)));
-        proxy.spawn(scalwsd)?;
+        match network {
+            Some(network) => network.run(|| proxy.spawn(scalwsd))?,
+            None => proxy.spawn(scalwsd)?,
+        }
         let mut agent = Command::new(program("scalws-agent")?);
         agent.arg("--volume").arg(proxy.volume.path()).arg("--admin").arg(&admin).args(["--name", "proxy"]);
         agent.arg("--status-socket").arg(proxy.volume.path().join("agent.sock"));

@@ -1,16 +1,27 @@
-//! These tests run the benchmarks that need an API server with small sizes. Each fails if what it measures does not
-//! happen.
+//! These tests run the benchmarks that need root with small sizes. Each fails if what it measures does not happen.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use e2e::machine::network::Network;
+
+fn bench(arguments: &[&str]) -> Result<()> {
+    let status = Command::new(env!("CARGO_BIN_EXE_bench")).args(arguments).arg("--short").status()?;
+    ensure!(status.success(), "bench {arguments:?}: {status}");
+    Ok(())
+}
+
+#[test]
+fn every_real_proxy_serves_every_change_of_the_replicas_benchmark() -> Result<()> {
+    if Network::new(true).is_none() {
+        testkit::not_run("bench replicas", "it needs root and iproute2");
+        return Ok(());
+    }
+    bench(&["replicas"])
+}
 
 mod nightly {
-    use std::process::Command;
-
-    use anyhow::{Result, ensure};
-
-    fn bench(arguments: &[&str]) -> Result<()> {
-        let status = Command::new(env!("CARGO_BIN_EXE_bench")).args(arguments).arg("--short").status()?;
-        ensure!(status.success(), "bench {arguments:?}: {status}");
-        Ok(())
-    }
+    use super::*;
 
     #[test]
     fn every_agent_acknowledges_every_change_of_the_combined_benchmark() -> Result<()> {

@@ -91,7 +91,7 @@ mod nightly {
     #[test]
     fn the_proxy_is_compared_with_nginx_and_haproxy_on_equal_terms() -> Result<()> {
         let rows = rows(&bench(&["proxy", "--short", "--let-cpus-halt"])?, "row")?;
-        ensure!(rows.iter().filter(|row| row[1] == "scalwsd").count() == 11, "{rows:?}");
+        ensure!(rows.iter().filter(|row| row[1] == "scalwsd").count() == 15, "{rows:?}");
         Ok(())
     }
 

@@ -11,6 +11,7 @@ mod outage;
 mod plot;
 mod proxy;
 mod push;
+mod replicas;
 mod route;
 mod stats;
 mod translation;
@@ -49,6 +50,8 @@ enum What {
     Translate(translation::Options),
     /// Measure pushing one change, by number of agents and routes
     Push(push::Options),
+    /// Measure how soon 1, 10 and 100 real proxies serve after they start, and after a change
+    Replicas(replicas::Options),
     /// Measure a reconnect storm, a cold start and a proxy restart
     Fleet(fleet::Options),
     /// Measure memory and idle CPU usage
@@ -99,6 +102,7 @@ fn main() -> anyhow::Result<()> {
         What::Route(options) => route::run(&options),
         What::Translate(options) => translation::run(&options),
         What::Push(mut options) => push::run(&mut options),
+        What::Replicas(mut options) => replicas::run(&mut options),
         What::Fleet(mut options) => fleet::run(&mut options),
         What::Footprint(mut options) => footprint::run(&mut options),
         What::Cluster(mut options) => cluster::run(&mut options, baseline.as_deref()),

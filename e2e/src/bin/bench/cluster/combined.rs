@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
-use e2e::http_client::get;
+use e2e::http_client::{get, unix_json};
 use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::{Replica, ReplicaConfig, advertised_ip};
 use e2e::replicas::environment::Environment;
@@ -50,7 +50,7 @@ pub(crate) struct Options {
     /// Services, each with an EndpointSlice of five endpoints [default: a quarter of --routes]
     #[arg(long)]
     services: Option<u64>,
-    /// Simulated agents; they share one address, from which a controller accepts 1,024 connections [default: 1000]
+    /// Simulated agents [default: 1000]
     #[arg(long)]
     agents: Option<usize>,
     /// Agents that decode member updates themselves. The others look up each update's verified result in a shared cache
@@ -135,6 +135,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let complete = || Ok(progress.staleness_samples() >= changes * agents as u64);
     until(LIMIT, "every agent acknowledges every change", complete).with_context(|| progress.describe())?;
     progress.check_updates()?;
+    let root = |path| {
+        let response = runtime.block_on(unix_json(&proxy.volume().join("admin.sock"), path))?;
+        anyhow::Ok(response["root"].as_str().context("no root")?.parse()?)
+    };
+    let match_proxy = || Ok(progress.holding((root("/v1/config")?, root("/v1/upstreams")?)) == agents);
+    until(LIMIT, "all agents have the digests of the real proxy", match_proxy).with_context(|| progress.describe())?;
     let (traffic, counts, lags) = (traffic.stop()?, progress.counts(), progress.take_lags());
     ensure!(counts.back == 0, "an agent went back to an older version");
 
@@ -169,7 +175,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 fn start_replicas(environment: &Environment) -> Result<Vec<Replica>> {
     let start = |number| {
         // Followers probe the leader on this port, as in the chart.
-        let more = vec![format!("--metrics-listen={}:9445", advertised_ip(number))];
+        let more =
+            vec![format!("--metrics-listen={}:9445", advertised_ip(number)), "--agents-per-address=16384".to_owned()];
         let config = ReplicaConfig { more, relay_agents: false, ..environment.config.clone() };
         Replica::start(environment.runtime.handle(), number, &config)
     };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::servers::{Server, TLS_HOST, installed};
+use super::servers::{PLAIN_HOST, Server, TLS_HOST, installed};
 use crate::stats::Samples;
 
 const CIPHER: &str = "TLS_AES_128_GCM_SHA256";
@@ -78,18 +78,42 @@ impl Wrk {
     }
 }
 
-/// Sends `requests` requests over TLS. `arguments` select the protocol and the concurrency.
-pub(super) fn h2load(server: &Server, arguments: &[&str], requests: u64, dir: &Path) -> Result<Run> {
+/// Returns the arguments of h2load for the headers of a browser with a session cookie.
+pub(super) fn browser_headers() -> Vec<String> {
+    let cookie = format!("cookie: session={}", "x".repeat(600));
+    let headers = [
+        "user-agent: Mozilla/5.0 (X11; Linux x86_64) Example/140.0",
+        "accept: text/html,application/xml;q=0.9,*/*;q=0.8",
+        "accept-language: en-US,en;q=0.9",
+        "accept-encoding: gzip, br",
+        "referer: https://shop.test/cart",
+        &cookie,
+        "sec-fetch-site: same-origin",
+        "sec-fetch-mode: navigate",
+        "sec-fetch-dest: document",
+        "sec-ch-ua: \"Example\";v=\"140\"",
+        "sec-ch-ua-mobile: ?0",
+        "sec-ch-ua-platform: \"Linux\"",
+        "priority: u=0, i",
+    ];
+    headers.map(|header| format!("--header={header}")).to_vec()
+}
+
+/// Sends `requests` requests. `arguments` select the protocol and the concurrency.
+pub(super) fn h2load(server: &Server, tls: bool, arguments: &[&str], requests: u64, dir: &Path) -> Result<Run> {
     let log = dir.join("h2load.log");
     // h2load appends to its log.
     fs::write(&log, "")?;
     let mut h2load = Command::new(installed("h2load", "nghttp2-client")?);
     h2load.args(arguments).args([&format!("-n{requests}"), "-N20s", "--groups=X25519", "--tls13-ciphers", CIPHER]);
-    h2load.arg(format!("--connect-to=127.0.0.1:{}", server.https)).arg("--log-file").arg(&log);
+    let (scheme, host, port) = if tls { ("https", TLS_HOST, server.https) } else { ("http", PLAIN_HOST, server.http) };
+    h2load.arg(format!("--connect-to=127.0.0.1:{port}")).arg("--log-file").arg(&log);
     let began = Instant::now();
-    let text = output(h2load.arg(format!("https://{TLS_HOST}/")))?;
+    let text = output(h2load.arg(format!("{scheme}://{host}/")))?;
     let elapsed = began.elapsed();
-    for expected in [format!("Cipher: {CIPHER}"), format!("status codes: {requests} 2xx")] {
+    for expected in
+        tls.then(|| format!("Cipher: {CIPHER}")).into_iter().chain([format!("status codes: {requests} 2xx")])
+    {
         ensure!(text.contains(&expected), "h2load did not report {expected:?}:\n{text}");
     }
     let mut latencies = Samples::default();

@@ -35,6 +35,14 @@ enum Row {
     Saturated,
     /// HTTP/2 with TLS on 8 connections of 8 streams, saturated
     Multiplexed,
+    /// HTTP/1.1 on 64 connections that each send 78 requests per second, at the same instants
+    Bursts,
+    /// The same with TLS
+    TlsBursts,
+    /// Like saturated, with the headers and cookie of a browser
+    Browser,
+    /// HTTP/2 with TLS on 16 connections of 4 streams, saturated, with those headers
+    BrowserHttp2,
     /// Responses of 1 MiB on 8 connections, saturated
     Download,
     /// Requests of 1 MiB on 8 connections, saturated
@@ -59,7 +67,7 @@ Each proxy runs on CPU 0, and the load and the backend on CPU 1. Where `cores` i
 the limit. scalwsd gets its configuration from Ingresses without annotations, through `scalwsctl up`.
 
 A paced row sends one request every 1/RATE seconds, on 64 connections in turn. A request that cannot be sent in its interval
-is skipped, so there are no bursts, and `requests/s` shows how many were sent. Saturated rows use wrk and h2load.
+is skipped, so there are no bursts, and `requests/s` shows how many were sent. The other rows use wrk and h2load.
 
 The benchmark fails unless all proxies forward the same header names, reuse their backend connections and complete every
 request. TLS is version 1.3 with AES-128-GCM, X25519 and an ECDSA P-256 certificate, without resumption.
@@ -243,11 +251,17 @@ impl Bench<'_> {
             self.observe(server, || Ok(Run::of(&client::pace(&mut connections, interval, duration)?, duration)))
         };
         let wrk = |connections, path, upload| {
+            if hosts > 1 {
+                // The first request of a host pays for page faults and for its series of metrics.
+                Wrk { connections, path, upload }.run(server, hosts, 1 + hosts as u64 / 10_000, dir.path())?;
+            }
             self.observe(server, || Wrk { connections, path, upload }.run(server, hosts, seconds, dir.path()))
         };
-        let h2load = |arguments: &[&str], per_second: u64| {
-            self.observe(server, || generators::h2load(server, arguments, per_second * seconds, dir.path()))
+        let h2load = |tls, arguments: &[&str], per_second: u64| {
+            self.observe(server, || generators::h2load(server, tls, arguments, per_second * seconds, dir.path()))
         };
+        let browser = generators::browser_headers();
+        let browser: Vec<&str> = browser.iter().map(String::as_str).collect();
         match row {
             Row::Tls => paced(Protocol::Tls),
             Row::Http2 => paced(Protocol::Http2),
@@ -255,8 +269,11 @@ impl Bench<'_> {
             Row::Saturated | Row::Hosts => wrk(64, "/", 0),
             Row::Download => wrk(8, "/download", 0),
             Row::Upload => wrk(8, "/upload", MIB),
-            Row::Multiplexed => h2load(&["-c8", "-m8"], 30_000),
-            Row::Handshake => h2load(&["-c8", "--h1", "--header=Connection: close"], 1_000),
+            Row::Multiplexed => h2load(true, &["-c8", "-m8"], 30_000),
+            Row::Bursts | Row::TlsBursts => h2load(row == Row::TlsBursts, &["--h1", "-c64", "--rps=78"], 64 * 78),
+            Row::Browser => h2load(false, &[&["--h1", "-c64"], &browser[..]].concat(), 20_000),
+            Row::BrowserHttp2 => h2load(true, &[&["-c16", "-m4"], &browser[..]].concat(), 20_000),
+            Row::Handshake => h2load(true, &["-c8", "--h1", "--header=Connection: close"], 1_000),
             Row::Http1 | Row::AccessLog | Row::Idle | Row::IdleTls => paced(Protocol::Plain),
         }
     }

@@ -276,6 +276,14 @@ impl Setup<'_> {
             "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": { "name": "tls" },
             "stringData": { "tls.crt": chain, "tls.key": key },
         })];
+        // The hosts are in one namespace, which needs more than the default budget.
+        objects.push(json!({
+            "apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": { "name": "default", "namespace": "scalws" },
+            "spec": {
+                "workload": { "kind": "Deployment", "name": "local" },
+                "settings": { "tenancy": { "budget": { "namespaceBytes": 1 << 30 } } },
+            },
+        }));
         let Backend { http, grpc, .. } = self.backend;
         for (namespace, name, port) in [("apps", "web", http), ("default", "web", http), ("default", "grpc", grpc)] {
             let labels = json!({ "kubernetes.io/service-name": name });
