@@ -2889,6 +2889,11 @@ spec:
                     items:
                       type: string
                     type: array
+                  fleetWide:
+                    description: >-
+                      Applies the rates to all proxies together, if the fleet has a rate limit store.
+                      Otherwise each proxy counts alone.
+                    type: boolean
                   perRoute:
                     description: >-
                       Counts separately for each Ingress or route. Otherwise all routes of the policy

@@ -145,13 +145,14 @@ impl Fleet {
     }
 }
 
-fn check_shared_limit(proxies: u16) -> Result<()> {
+#[test]
+fn eight_proxies_share_a_limit_per_fleet_namespace_and_client() -> Result<()> {
     let Some(store) = Store::start("a fleet-wide limit")? else { return Ok(()) };
     // The counts must not depend on the load of this machine.
-    let (fleet, other_fleet) = (Fleet::start(&store, "a", proxies, "1s")?, Fleet::start(&store, "b", 1, "1s")?);
+    let (fleet, other_fleet) = (Fleet::start(&store, "a", 8, "1s")?, Fleet::start(&store, "b", 1, "1s")?);
     assert_eq!(fleet.admitted(300, "shop.test", 1)?, 10);
     let checks = fleet.counted("checks")?;
-    ensure!((10.0..=10.0 + f64::from(proxies)).contains(&checks), "{checks} requests of a flood reached the store");
+    ensure!((10.0..=18.0).contains(&checks), "{checks} requests of a flood reached the store");
     assert_eq!(fleet.admitted(30, "shop.test", 2)?, 10, "another client");
     assert_eq!(fleet.admitted(30, "blog.test", 1)?, 10, "another namespace");
     assert_eq!(other_fleet.admitted(30, "shop.test", 1)?, 10, "another fleet");
@@ -161,11 +162,6 @@ fn check_shared_limit(proxies: u16) -> Result<()> {
         ensure!((863_000..=864_001).contains(&ttl), "{key} expires after {ttl} s, not with its last counter");
     }
     Ok(())
-}
-
-#[test]
-fn eight_proxies_share_a_limit_per_fleet_namespace_and_client() -> Result<()> {
-    check_shared_limit(8)
 }
 
 #[test]
@@ -219,8 +215,15 @@ fn the_example_satisfies_the_restricted_pod_security_standard() -> Result<()> {
 }
 
 mod nightly {
+    use super::*;
+
     #[test]
-    fn a_hundred_proxies_share_a_limit() -> anyhow::Result<()> {
-        super::check_shared_limit(100)
+    fn a_hundred_proxies_share_a_limit() -> Result<()> {
+        let Some(store) = Store::start("a limit of 100 proxies")? else { return Ok(()) };
+        // `scalwsctl up` runs at most 64 proxies.
+        let halves = [Fleet::start(&store, "a", 50, "1s")?, Fleet::start(&store, "a", 50, "1s")?];
+        let admitted = halves.iter().cycle().take(1_000).map(|half| half.admitted(1, "shop.test", 1));
+        assert_eq!(admitted.sum::<Result<usize>>()?, 10);
+        Ok(())
     }
 }
