@@ -27,6 +27,9 @@ const SHARDS: usize = 64;
 /// The maximum rate counters per shard: the capacity of a 4,096-slot table. All shards use 7 MB when full.
 const SHARD_MAX: usize = 3_584;
 
+/// A burst is replenished after at most 30 years. A counter that overflowed would admit every request.
+const DEBT_MAX_NS: u64 = 1_000_000_000_000_000_000;
+
 /// Keyed hashes that identify the limit and the client. They are stable across policy rebuilds.
 type Key = (u64, u64);
 
@@ -134,7 +137,8 @@ impl Limits {
     ) -> Result<Limits, Fault> {
         let rate = |rate: &config::Rate| {
             let interval_ns = u64::from(rate.seconds) * 1_000_000_000 / u64::from(rate.requests.max(1));
-            let tolerance_ns = interval_ns.saturating_mul(rate.burst.into());
+            let interval_ns = interval_ns.min(DEBT_MAX_NS / (u64::from(rate.burst) + 1));
+            let tolerance_ns = interval_ns * u64::from(rate.burst);
             // A changed rate gets new counters. Debt from a slow rate would block clients long after it is raised.
             let id = counters.hasher.hash_one((name, rate.requests, rate.seconds, rate.burst));
             Rate { id, interval_ns, tolerance_ns }
@@ -313,6 +317,13 @@ mod tests {
     fn the_burst_passes_at_once_then_the_rate_and_no_pause_saves_more_than_the_burst() {
         let limits = limits(&[(2, 1, 10)]);
         assert_eq!([0, 499, 500, 2_500, 900_000].map(|ms| passing(&limits, ms)), [11, 0, 1, 4, 11]);
+    }
+
+    #[test]
+    fn the_burst_holds_for_the_longest_periods() {
+        for seconds in [31_536_000, u32::MAX] {
+            assert_eq!([0, 9, 39].map(|burst| passing(&limits(&[(1, seconds, burst)]), 0)), [1, 10, 40]);
+        }
     }
 
     #[test]

@@ -4,7 +4,6 @@
 -- ARGV has the name of the counter, the interval and the tolerance of each rate. Times are microseconds.
 -- Returns 1 if the request is admitted and 0 otherwise, followed by how far the client is ahead of each rate.
 local COUNTERS_MAX = 100000
-local DEBT_MAX = 1e15
 
 local key = KEYS[1]
 local time = redis.call('TIME')
@@ -20,7 +19,7 @@ end
 if reply[1] == 0 then return reply end
 
 for n = 1, rates do
-  reply[n + 1] = math.min(reply[n + 1] + ARGV[3 * n - 1], DEBT_MAX)
+  reply[n + 1] = reply[n + 1] + ARGV[3 * n - 1]
   redis.call('ZADD', key, string.format('%.0f', now + reply[n + 1]), ARGV[3 * n - 2])
 end
 
