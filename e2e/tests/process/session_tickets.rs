@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use e2e::process::{Options, TIMEOUT, Up};
-use e2e::shop::{Shop, ingress};
+use e2e::shop::{Shop, ingress, tls_secret};
 use parking_lot::Mutex;
 use rustls::client::{ClientSessionStore, Resumption, Tls12ClientSessionValue, Tls13ClientSessionValue};
 use rustls::pki_types::ServerName;
@@ -83,7 +83,7 @@ fn with_proxies(replicas: u16) -> Options {
 }
 
 #[test]
-fn a_session_resumes_on_every_proxy_but_not_for_another_host_or_fleet() -> Result<()> {
+fn a_session_resumes_on_every_proxy_but_not_for_another_host_fleet_or_certificate() -> Result<()> {
     let (shop, other_shop) = (Shop::copy()?, Shop::copy()?);
     let (up, other_fleet) = (shop.up(&with_proxies(8))?, other_shop.up(&with_proxies(1))?);
     Client::wait_for_keys(&up)?;
@@ -94,6 +94,15 @@ fn a_session_resumes_on_every_proxy_but_not_for_another_host_or_fleet() -> Resul
         ensure!(!client.resumes(&other_fleet, HOST)?, "{version:?} resumed in another fleet");
         client.resumes(&up, HOST)?;
         ensure!(!client.resumes(&up, "blog.example.com")?, "{version:?} resumed for another host");
+    }
+
+    // The next owner of a host must not be taken for the previous one.
+    let clients: Vec<_> = rustls::ALL_VERSIONS.iter().map(|version| Client::new(version)).collect();
+    clients.iter().try_for_each(|client| client.resumes(&up, HOST).map(drop))?;
+    shop.write("shop/certificate.yaml", &tls_secret("shop", "shop-tls", HOST)?.1)?;
+    up.wait()?;
+    for client in clients {
+        ensure!(!client.resumes(&up, HOST)?, "resumed with another certificate");
     }
     Ok(())
 }
@@ -109,9 +118,9 @@ fn a_session_survives_a_failover_and_the_restart_of_every_agent_and_proxy() -> R
 
     up.restart("scalws-controller", "")?;
     up.wait()?;
-    for proxy in ["proxy-0", "proxy-1"] {
-        up.restart("scalws-agent", proxy)?;
-        up.restart("scalwsd", proxy)?;
+    for number in 0..2 {
+        up.restart("scalws-agent", &format!("proxy-{number}"))?;
+        up.restart("scalwsd", &format!("/r{number}"))?;
     }
     // Only the new processes can acknowledge a new change.
     shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", "web", 80))?;

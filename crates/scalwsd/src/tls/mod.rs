@@ -18,6 +18,7 @@ use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
 
 use certificate::Candidates;
 use client_auth::ClientAuth;
+use ticketer::HostTicketer;
 pub use ticketer::Ticketer;
 
 /// The TLS state shared by all listeners.
@@ -34,8 +35,9 @@ pub struct Tls {
 #[derive(Debug)]
 pub struct Termination {
     versions: ConfigBuilder<ServerConfig, WantsVerifier>,
-    /// The configuration for hosts without client authentication, minus the certificates.
+    /// The configuration for hosts without client authentication, minus the certificates and the ticketer.
     template: ServerConfig,
+    ticketer: Arc<Ticketer>,
     default: Option<Arc<Candidates>>,
     is_default_configured: bool,
 }
@@ -78,11 +80,16 @@ impl Tls {
         template.alpn_protocols.push(b"http/1.1".to_vec());
         // Stateless tickets need no server memory.
         template.session_storage = Arc::new(NoServerSessionStorage {});
-        template.ticketer = Arc::clone(&self.ticketer) as _;
         template.send_tls13_tickets = 2;
         // Early data could be replayed (RFC 8446 section 8).
         template.max_early_data_size = 0;
-        Ok(Termination { versions, template, default, is_default_configured: body.default_certificate.is_some() })
+        Ok(Termination {
+            versions,
+            template,
+            ticketer: Arc::clone(&self.ticketer),
+            default,
+            is_default_configured: body.default_certificate.is_some(),
+        })
     }
 
     /// Returns the self-signed default certificate, generating it on first use.
@@ -101,6 +108,7 @@ impl Termination {
     pub(crate) fn stream_server(&self, certificates: &Arc<Candidates>, hello: &ClientHello<'_>) -> ServerConfig {
         let mut server = self.template.clone();
         server.cert_resolver = Arc::clone(certificates) as _;
+        server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, Some(certificates)));
         // The member's protocol is unknown, so none is negotiated. PostgreSQL clients are the exception: with
         // `sslnegotiation=direct` they offer nothing else and fail without it.
         let offered = hello.alpn().into_iter().flatten();
@@ -125,6 +133,7 @@ impl Termination {
         let Some(client_auth) = client_auth.cloned() else {
             let mut server = self.template.clone();
             server.cert_resolver = certificates;
+            server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, own));
             return Some(server);
         };
         let mut server = self.versions.clone().with_client_cert_verifier(client_auth).with_cert_resolver(certificates);

@@ -1,15 +1,17 @@
 //! Encrypts session tickets with the fleet's keys, or with keys of this process while the fleet has none (ADR 0111).
 //!
-//! rustls resumes a session only for the SNI that is stored in its ticket.
+//! A session resumes only for the SNI in its ticket, which rustls checks, and with the same certificates.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use proxy_api::Digest;
 use proxy_api::ticket_keys::{ROTATION_MS, TicketKey, TicketKeys};
 use rustls::server::ProducesTickets;
 
+use super::certificate::Candidates;
 use crate::clock;
 
 /// Bounds the cost of a forged ticket, which is tried with every key. Ours have less than 500 bytes.
@@ -40,30 +42,6 @@ impl Ticketer {
             self.fleet.rcu(|keys| TicketKeys::new(&keys.export(now), now));
         }
     }
-}
-
-/// A large fleet can issue more tickets with one key than AES-GCM allows with random nonces (RFC 8452 section 9).
-fn cipher(secret: &[u8; 32]) -> Option<LessSafeKey> {
-    UnboundKey::new(&AES_256_GCM_SIV, secret).ok().map(LessSafeKey::new)
-}
-
-fn open(secret: &[u8; 32], ticket: &[u8]) -> Option<Vec<u8>> {
-    let (nonce, sealed) = ticket.split_first_chunk::<NONCE_LEN>()?;
-    let mut session = sealed.to_vec();
-    let nonce = Nonce::assume_unique_for_key(*nonce);
-    let length = cipher(secret)?.open_in_place(nonce, Aad::empty(), &mut session).ok()?.len();
-    session.truncate(length);
-    Some(session)
-}
-
-impl ProducesTickets for Ticketer {
-    fn enabled(&self) -> bool {
-        true
-    }
-
-    fn lifetime(&self) -> u32 {
-        (ROTATION_MS / 1_000) as u32
-    }
 
     fn encrypt(&self, session: &[u8]) -> Option<Vec<u8>> {
         let keys = self.fleet.load();
@@ -81,6 +59,55 @@ impl ProducesTickets for Ticketer {
         }
         let of_fleet = self.fleet.load().decrypting(clock::now_ms()).find_map(|secret| open(secret, ticket));
         of_fleet.or_else(|| self.own.decrypt(ticket))
+    }
+}
+
+/// A large fleet can issue more tickets with one key than AES-GCM allows with random nonces (RFC 8452 section 9).
+fn cipher(secret: &[u8; 32]) -> Option<LessSafeKey> {
+    UnboundKey::new(&AES_256_GCM_SIV, secret).ok().map(LessSafeKey::new)
+}
+
+fn open(secret: &[u8; 32], ticket: &[u8]) -> Option<Vec<u8>> {
+    let (nonce, sealed) = ticket.split_first_chunk::<NONCE_LEN>()?;
+    let mut session = sealed.to_vec();
+    let nonce = Nonce::assume_unique_for_key(*nonce);
+    let length = cipher(secret)?.open_in_place(nonce, Aad::empty(), &mut session).ok()?.len();
+    session.truncate(length);
+    Some(session)
+}
+
+/// The ticketer for one handshake. A client that resumes sees no certificate, so without this check it would take the
+/// next owner of a host for the previous one.
+#[derive(Debug)]
+pub(super) struct HostTicketer {
+    keys: Arc<Ticketer>,
+    certificates: Digest,
+}
+
+impl HostTicketer {
+    /// `own` are the host's certificates. The default certificate does not count, because each proxy may have its own.
+    pub(super) fn new(keys: &Arc<Ticketer>, own: Option<&Arc<Candidates>>) -> HostTicketer {
+        let leaves = own.iter().flat_map(|own| &own.0).filter_map(|certified| certified.cert.first());
+        let digests: Vec<u8> = leaves.flat_map(|leaf| Digest::of(leaf).0).collect();
+        HostTicketer { keys: Arc::clone(keys), certificates: Digest::of(&digests) }
+    }
+}
+
+impl ProducesTickets for HostTicketer {
+    fn enabled(&self) -> bool {
+        true
+    }
+
+    fn lifetime(&self) -> u32 {
+        (ROTATION_MS / 1_000) as u32
+    }
+
+    fn encrypt(&self, session: &[u8]) -> Option<Vec<u8>> {
+        self.keys.encrypt(&[&self.certificates.0, session].concat())
+    }
+
+    fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
+        Some(self.keys.decrypt(ticket)?.strip_prefix(&self.certificates.0)?.to_vec())
     }
 }
 
