@@ -96,7 +96,7 @@ pub(super) struct Common {
 #[derive(Clone, Debug, Args)]
 pub(super) struct StoreArgs {
     /// Valkey or Redis for fleet-wide rate limits: `rediss://[USER@]HOST[:PORT][/DATABASE]`, or `redis://` without TLS.
-    #[arg(long, value_name = "URL", env = "SCALWS_RATE_LIMIT_STORE", hide_env_values = true)]
+    #[arg(long, value_name = "URL", env = "SCALWS_RATE_LIMIT_STORE", hide_env_values = true, value_parser = store_url)]
     rate_limit_store: Option<ConnectionInfo>,
     /// File with the password of that store.
     #[arg(long, value_name = "FILE", env = "SCALWS_RATE_LIMIT_PASSWORD_FILE")]
@@ -181,6 +181,10 @@ pub(super) struct Check {
     pub skip: Vec<String>,
 }
 
+fn store_url(text: &str) -> Result<ConnectionInfo, &'static str> {
+    text.parse().map_err(|_| "expected rediss://[USER@]HOST[:PORT][/DATABASE], or redis:// without TLS")
+}
+
 fn logged_header(text: &str) -> Result<HeaderName, String> {
     let name = HeaderName::try_from(text).map_err(|error| error.to_string())?;
     if [header::AUTHORIZATION, header::PROXY_AUTHORIZATION, header::COOKIE].contains(&name) {
@@ -228,6 +232,7 @@ mod tests {
             "scalwsd run --admin a",
             "scalwsd run --volume v --access-log-fields status,password",
             "scalwsd run --volume v --access-log-headers x-tenant,Cookie",
+            "scalwsd run --volume v --rate-limit-store localhost:6379",
             "scalwsd check",
             "scalwsd check f --volume v",
             "scalwsd check --volume v --commit 3",

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::anyhow;
 use arc_swap::ArcSwapOption;
 use prometheus_client::metrics::counter::Counter;
 use redis::aio::MultiplexedConnection;
@@ -82,7 +82,8 @@ impl RateLimitStore {
             let Err(error) = self.stay_connected(&settings).await;
             self.connected.store(None);
             tracing::warn!(
-                error = %format_args!("{error:#}"),
+                server = %settings.server.addr(),
+                %error,
                 repeats = true,
                 "the rate limit store is unavailable; each proxy counts alone"
             );
@@ -94,7 +95,11 @@ impl RateLimitStore {
         let config = AsyncConnectionConfig::new()
             .set_connection_timeout(Some(CONNECT_TIMEOUT))
             .set_response_timeout(Some(RESPONSE_TIMEOUT));
-        let mut connection = settings.client()?.get_multiplexed_async_connection_with_config(&config).await?;
+        let client = settings.client()?;
+        let connected = client.get_multiplexed_async_connection_with_config(&config).await;
+        let mut connection = connected.map_err(|error| {
+            anyhow!("{error}; check the address, the scheme (rediss:// is TLS), the CA file and the password")
+        })?;
         SCRIPT.load_async(&mut connection).await?;
         loop {
             // A real call, so that a server that has become a read-only replica fails it.
@@ -143,7 +148,7 @@ impl RateLimitStore {
 
 impl StoreSettings {
     fn client(&self) -> anyhow::Result<Client> {
-        let read = |path: &Path| std::fs::read_to_string(path).with_context(|| path.display().to_string());
+        let read = |path: &Path| std::fs::read_to_string(path).map_err(|error| anyhow!("{}: {error}", path.display()));
         let mut login = self.server.redis_settings().clone();
         if let Some(file) = &self.password_file {
             login = login.set_password(read(file)?.trim_end_matches(['\r', '\n']));
