@@ -40,9 +40,10 @@ cp "$state/pki/admin.kubeconfig" "$state/kubeconfig"
 say "keys and certificates"
 
 ended() { [ -s "$state/pid" ] && [ ! -e "/proc/$(cat "$state/pid")" ]; } # whether node-1 has exited
-wait_for() { # wait_for SECONDS WHAT COMMAND...
-  local end=$((SECONDS + $1)) what=$2
-  shift 2
+wait_for() { # wait_for WHAT COMMAND...
+  # An API server starts in 8 s on two idle cores, and in more than a minute while other tests use them.
+  local end=$((SECONDS + 240)) what=$1
+  shift
   until "$@" >/dev/null 2>&1; do
     if [ $SECONDS -ge $end ] || [ -e "$state/failed" ] || ended; then
       echo "not ready: $what; see $state/log" >&2
@@ -63,7 +64,7 @@ for i in $(seq $nodes); do
     <&3 >"$state/log/inside-$i.log" 2>&1 &
   disown
   [ "$i" = 1 ] && pid=$state/pid || pid=$state/pid-$i
-  wait_for 10 "namespaces of node-$i" test -s "$pid"
+  wait_for "namespaces of node-$i" test -s "$pid"
   if [ "$i" != 1 ]; then # connect the node to node-1's bridge
     NET_ONLY=1 run ip link add "n$i" type veth peer name node0 netns "$(cat "$pid")"
     NET_ONLY=1 run ip link set "n$i" master node0 up
@@ -77,15 +78,15 @@ images() { # makes sure that the nodes have image localhost/$1:1
   done
 }
 if [ "$NODE" -gt 0 ]; then
-  for i in $(seq "$NODE"); do ON=$i wait_for 20 "containerd of node-$i" run ctr version; done
+  for i in $(seq "$NODE"); do ON=$i wait_for "containerd of node-$i" run ctr version; done
   images pause
   [ "$DNS" = 0 ] || images coredns
 fi
-wait_for 60 "kube-apiserver /readyz" run curl -sfk "https://127.0.0.1:6443/readyz"
+wait_for "kube-apiserver /readyz" run curl -sfk "https://127.0.0.1:6443/readyz"
 if [ "$DNS" = 1 ]; then sed "s/@DNS_IP@/$DNS_IP/" "$here/conf/dns.yaml" | run kubectl apply -f - >/dev/null; fi
-[ "$KCM" = 0 ] || wait_for 60 "default service account" run kubectl -n default get serviceaccount default
+[ "$KCM" = 0 ] || wait_for "default service account" run kubectl -n default get serviceaccount default
 for i in $(seq "$NODE"); do
-  wait_for 60 "node-$i Ready" run kubectl wait --for=condition=Ready "node/node-$i" --timeout=5s
+  wait_for "node-$i Ready" run kubectl wait --for=condition=Ready "node/node-$i" --timeout=5s
 done
-[ "$DNS" = 0 ] || wait_for 60 "CoreDNS" run kubectl -n kube-system rollout status deployment/coredns --timeout=5s
+[ "$DNS" = 0 ] || wait_for "CoreDNS" run kubectl -n kube-system rollout status deployment/coredns --timeout=5s
 say "up; KUBECONFIG=$state/kubeconfig, inside the network namespace of pid $(cat "$state/pid")"
