@@ -108,7 +108,7 @@ pub(super) struct StoreArgs {
     #[arg(long, value_name = "DURATION", env = "SCALWS_RATE_LIMIT_TIMEOUT", default_value = "5ms")]
     #[arg(value_parser = humantime::parse_duration)]
     rate_limit_timeout: Duration,
-    /// Name of the fleet. Proxies share their counters in the store only if they have the same.
+    /// Name of the fleet. Proxies share their counters in the store only if they have the same name.
     #[arg(long, value_name = "NAME", env = "SCALWS_FLEET", default_value = "default")]
     fleet: String,
 }

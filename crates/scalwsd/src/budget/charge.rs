@@ -11,7 +11,8 @@ use bytes::Bytes;
 use futures_util::task::AtomicWaker;
 use http::HeaderValue;
 use parking_lot::Mutex;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::eviction::{Activity, BackendId, Usage};
 use super::limits::{Cost, Resource};
@@ -336,6 +337,21 @@ pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(future: F) -> Join
     match CURRENT.try_with(Spawner::clone) {
         Ok(spawner) => tokio::spawn(spawner.in_turns(future)),
         Err(_) => tokio::spawn(future),
+    }
+}
+
+/// Awaits a TLS handshake that may sign with an RSA key, in the queues of the current task's client and namespace.
+pub(crate) async fn offload_rsa<F: Future<Output: Send> + Send + 'static>(handshake: F) -> F::Output {
+    let Ok(Spawner(holder)) = CURRENT.try_with(Spawner::clone) else { return handshake.await };
+    let client = holder.state.lock().client;
+    let namespace = holder.namespace.load(Ordering::Relaxed);
+    // The current task could wait long for its turn, and would hold the permits of the queue meanwhile.
+    let task = tokio::spawn(async move { holder.budget.rsa_queue.run(client, namespace, handshake).await });
+    match AbortOnDropHandle::new(task).await.map_err(JoinError::try_into_panic) {
+        Ok(output) => output,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is shutting down.
+        Err(Err(_)) => std::future::pending().await,
     }
 }
 

@@ -5,28 +5,30 @@
 //! 503. Usage per client, namespace and backend is computed only then, so a request pays for none of it.
 //!
 //! Work that can be done without the resource, such as buffering and compression, draws on a [`Quota`] instead.
-//! CPU time is shared by the `scheduler`, which delays tasks and evicts none.
+//! CPU time is shared by the `scheduler` and the `rsa_queue`, which delay tasks and evict none.
 
 mod charge;
 mod connection_memory;
 mod eviction;
+mod fair_queues;
 mod limits;
 mod metrics;
 mod quota;
+mod rsa_queue;
 mod scheduler;
 mod socket;
 
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::clock;
 use charge::Registry;
-pub(crate) use charge::spawn;
 pub use charge::{Charge, EncoderPermit, Reservation};
+pub(crate) use charge::{offload_rsa, spawn};
 pub(crate) use connection_memory::{ConnectionMemory, Part};
 use eviction::Activity;
 pub use eviction::BackendId;
@@ -34,8 +36,9 @@ use limits::Resource;
 pub use limits::{Cost, Limits};
 pub use metrics::{BudgetMetrics, Overload};
 pub(crate) use quota::{Quota, QuotaShare};
+use rsa_queue::RsaQueue;
 use scheduler::Scheduler;
-pub(crate) use scheduler::{end_turn, poll_turn};
+pub(crate) use scheduler::poll_turn;
 pub(crate) use socket::MeteredStream;
 use socket::Sockets;
 
@@ -62,6 +65,7 @@ pub struct Budget {
     client_encoders: Arc<Quota<Option<IpAddr>>>,
     namespace_encoders: Arc<Quota<u64>>,
     scheduler: Scheduler,
+    rsa_queue: LazyLock<RsaQueue>,
     sockets: Sockets,
 }
 
@@ -88,6 +92,7 @@ impl Budget {
             // Larger, so that a client with its full share leaves room for the other clients of its namespace.
             namespace_encoders: Quota::new(limits.total.bytes / 3 * 2),
             scheduler: Scheduler::default(),
+            rsa_queue: LazyLock::default(),
             sockets: Sockets::default(),
         })
     }

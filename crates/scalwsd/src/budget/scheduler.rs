@@ -5,16 +5,15 @@
 //! robin among users. The other tasks wait for their turn here. No thread is idle while a task waits.
 
 use std::cell::Cell;
-use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::fair_queues::{FairQueues, Permits};
 use super::metrics::{BudgetMetrics, Overload};
 use crate::clock;
 
@@ -29,15 +28,12 @@ const LATE_SAMPLES: u32 = 3;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 /// The threads are also overloaded while a sample is this late.
 const OVERDUE_NS: u64 = 100_000_000;
-/// Users of one kind are hashed into this many queues, as in stochastic fair queuing.
-const QUEUES: usize = 4_096;
 const TURNS_PER_THREAD: usize = 2;
 /// A task takes one permit for each such part of a turn that it is expected to use.
 const PERMITS_PER_TURN: u32 = 16;
 
 tokio::task_local! {
     static TURN_END_NS: u64;
-    static PERMITS: Cell<Permits>;
 }
 
 thread_local! {
@@ -52,8 +48,7 @@ pub(super) struct Scheduler {
     overloaded_from_ns: AtomicU64,
     /// Whether a turn began late since the last sample.
     was_late: AtomicBool,
-    hasher: RandomState,
-    queues: LazyLock<Queues>,
+    queues: LazyLock<FairQueues>,
 }
 
 impl Default for Scheduler {
@@ -61,20 +56,11 @@ impl Default for Scheduler {
         Scheduler {
             overloaded_from_ns: AtomicU64::new(u64::MAX),
             was_late: AtomicBool::new(false),
-            hasher: RandomState::new(),
-            queues: LazyLock::default(),
+            queues: LazyLock::new(|| {
+                let threads = Handle::current().metrics().num_workers();
+                FairQueues::new(PERMITS_PER_TURN as usize * TURNS_PER_THREAD * threads)
+            }),
         }
-    }
-}
-
-/// For a client within a namespace, for a client, and for a namespace.
-#[derive(Debug)]
-struct Queues([Vec<Arc<Semaphore>>; 3]);
-
-impl Default for Queues {
-    fn default() -> Queues {
-        let permits = PERMITS_PER_TURN as usize * TURNS_PER_THREAD * Handle::current().metrics().num_workers();
-        Queues(std::array::from_fn(|_| (0..QUEUES).map(|_| Arc::new(Semaphore::new(permits))).collect()))
     }
 }
 
@@ -87,19 +73,18 @@ impl Estimate {
 }
 
 /// The right to poll a task once.
-pub(super) struct Turn(Permits);
-
-/// One permit for each of the [`Queues`].
-type Permits = [Option<OwnedSemaphorePermit>; 3];
+pub(super) struct Turn {
+    _permits: Permits,
+}
 
 impl Turn {
     /// A turn that is ahead of all queues.
-    pub(super) const IMMEDIATE: Turn = Turn([None, None, None]);
+    pub(super) const IMMEDIATE: Turn = Turn { _permits: [None, None, None] };
 
     /// Calls `poll` and updates `estimate`, which falls slowly so that one short poll does not hide long ones.
     pub(super) fn run<T>(self, estimate: &mut Estimate, poll: impl FnOnce() -> T) -> T {
         let began_ns = clock::now_ns();
-        let output = PERMITS.sync_scope(Cell::new(self.0), || TURN_END_NS.sync_scope(began_ns + TURN_NS, poll));
+        let output = TURN_END_NS.sync_scope(began_ns + TURN_NS, poll);
         let used = (clock::now_ns() - began_ns).min(TURN_NS) * u64::from(PERMITS_PER_TURN) / TURN_NS;
         estimate.0 = (used as u32).max(estimate.0 / 2).max(1);
         output
@@ -113,11 +98,6 @@ pub(crate) fn poll_turn(cx: &Context<'_>) -> Poll<()> {
         return Poll::Pending;
     }
     Poll::Ready(())
-}
-
-/// Passes the turn of the current task to the next one. Call this before the task leaves the serving threads.
-pub(crate) fn end_turn() {
-    let _has_no_turn = PERMITS.try_with(Cell::take);
 }
 
 impl Scheduler {
@@ -141,8 +121,7 @@ impl Scheduler {
         }
     }
 
-    /// Waits for a turn. The queue of the pair comes first, so that a flood fills neither the queue of a load balancer
-    /// nor that of a namespace with other clients.
+    /// Waits for a turn.
     pub(super) async fn turn(
         &self,
         client: Option<IpAddr>,
@@ -151,12 +130,7 @@ impl Scheduler {
         metrics: &BudgetMetrics,
     ) -> Turn {
         let began_ns = clock::now_ns();
-        let client = self.hasher.hash_one(client);
-        let mut permits = [None, None, None];
-        for (level, user) in [client ^ namespace, client, namespace].into_iter().enumerate() {
-            let queue = Arc::clone(&self.queues.0[level][user as usize % QUEUES]);
-            permits[level] = queue.acquire_many_owned(estimate.0).await.ok();
-        }
+        let permits = self.queues.acquire(client, namespace, estimate.0).await;
         let now_ns = clock::now_ns();
         if now_ns - began_ns > LATE_NS {
             self.was_late.store(true, Ordering::Relaxed);
@@ -169,7 +143,7 @@ impl Scheduler {
             tokio::task::yield_now().await;
             NEXT_YIELD_NS.set(clock::now_ns() + TURN_NS);
         }
-        Turn(permits)
+        Turn { _permits: permits }
     }
 }
 
@@ -177,6 +151,7 @@ impl Scheduler {
 mod tests {
     use std::future::poll_fn;
     use std::net::Ipv4Addr;
+    use std::sync::Arc;
 
     use super::*;
     use crate::budget::{BackendId, Budget, Limits};
@@ -219,19 +194,6 @@ mod tests {
                 assert!(of_light.load(Ordering::Relaxed) > 600, "{name}: {of_light:?}");
             });
         }
-    }
-
-    #[tokio::test]
-    async fn a_task_that_ends_its_turn_holds_no_permit() {
-        let scheduler = Scheduler::default();
-        let free = || scheduler.queues.0.iter().flatten().map(|queue| queue.available_permits()).sum::<usize>();
-        let all = free();
-        let mut estimate = Estimate::NEW_TASK;
-        scheduler.turn(None, 0, estimate, &BudgetMetrics::default()).await.run(&mut estimate, || {
-            assert!(free() < all);
-            end_turn();
-            assert_eq!(free(), all);
-        });
     }
 
     #[tokio::test]

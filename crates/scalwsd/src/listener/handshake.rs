@@ -7,10 +7,9 @@ use std::time::Duration;
 use http::StatusCode;
 use proxy_api::traffic::TrafficSample;
 use router::Reason;
-use rustls::ServerConfig;
 use rustls::server::ClientHello;
 use tokio::io::AsyncWriteExt;
-use tokio_rustls::server::{StartHandshake, TlsStream};
+use tokio_rustls::server::TlsStream;
 
 use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls, stopped};
@@ -20,6 +19,7 @@ use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::ALPN_MARK;
 use crate::protocol::http1::Connection;
 use crate::snapshot::{Handshake, Protocol, is_unrouted_stream};
+use crate::tls::Server;
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
 use crate::upstream::SendError;
 
@@ -30,13 +30,13 @@ const UNRECOGNIZED_NAME: [u8; 7] = [21, 3, 3, 0, 2, 2, 112];
 
 enum Decision {
     Http {
-        server: Arc<ServerConfig>,
+        server: Server,
         client_auth: Option<Arc<ClientAuth>>,
     },
     /// Without a `server`, the connection is passed through.
     Stream {
         stream: Box<Stream>,
-        server: Option<Arc<ServerConfig>>,
+        server: Option<Server>,
     },
     /// Closes the connection without an alert.
     Close,
@@ -82,11 +82,9 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
             } else {
                 termination.server(certificates.as_ref(), client_auth.as_ref())?
             };
-            return Some(Decision::Http { server: Arc::new(server), client_auth: client_auth.clone() });
+            return Some(Decision::Http { server, client_auth: client_auth.clone() });
         }
-        Handshake::Stream { terminate: Some(certificates) } => {
-            Some(Arc::new(termination.stream_server(certificates, hello)))
-        }
+        Handshake::Stream { terminate: Some(certificates) } => Some(termination.stream_server(certificates, hello)),
         Handshake::Stream { terminate: None } | Handshake::Passthrough(_) => None,
         Handshake::Close => return Some(Decision::Close),
         Handshake::Refuse => return None,
@@ -144,7 +142,7 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
     };
     match decision {
         Some(Decision::Http { server, client_auth }) => {
-            let handshake = StartHandshake::from_parts(hello, socket).into_stream(server).await;
+            let handshake = server.accept(hello, socket, &accepted.charge).await;
             let socket = handshake.inspect_err(|_| sample_failure(proxy, accepted, &server_name))?;
             let chain = socket.get_ref().1.peer_certificates().unwrap_or_default();
             let client_auth = client_auth.map(|auth| Box::new(PresentedChain::verify(&auth, chain)));
@@ -155,7 +153,7 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
                 return Err(io::Error::other("the pool has no members"));
             }
             let Some(server) = server else { return Ok(Established::Passthrough(stream, socket, taken)) };
-            match StartHandshake::from_parts(hello, socket).into_stream(server).await {
+            match server.accept(hello, socket, &accepted.charge).await {
                 Ok(socket) => Ok(Established::Terminated(stream, Box::new(socket))),
                 Err(error) => {
                     stream.fail(&SendError::new(

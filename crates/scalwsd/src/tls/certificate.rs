@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use config::CertificateBody;
 use proxy_api::admin::codes;
+use rustls::SignatureAlgorithm;
 use rustls::client::verify_server_name;
 use rustls::crypto::CryptoProvider;
 use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::{PrivateKeyDer, ServerName};
 
-use super::large_key;
+use crate::budget::BackendId;
 use crate::resource::{Fault, Keys};
 
 /// Loads a certificate and its private key.
@@ -18,27 +19,47 @@ use crate::resource::{Fault, Keys};
 /// # Errors
 /// Returns `key_missing` if the key file cannot be read, and `invalid` if the chain and key are invalid or do not
 /// match.
-pub fn load(namespace: &str, body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fault> {
+pub fn load(body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fault> {
     let pem = keys.read(&body.key).map_err(|why| Fault {
         code: codes::KEY_MISSING,
         message: format!("failed to load key file {}: {why}", body.key),
     })?;
-    let mut certified = body.with_key(&pem).map_err(Fault::invalid)?;
-    certified.key = large_key::offload(certified.key, namespace);
-    Ok(Arc::new(certified))
+    body.with_key(&pem).map(Arc::new).map_err(Fault::invalid)
 }
 
 /// Serves the first of several certificates whose key the client can verify (RFC 8446 section 4.4.2.2), preferably one
 /// that is valid for the SNI.
-#[derive(Debug)]
-pub struct Candidates(pub Vec<Arc<CertifiedKey>>);
+#[derive(Debug, Default)]
+pub struct Candidates {
+    pub(super) keys: Vec<Arc<CertifiedKey>>,
+    /// The namespace of the first certificate with an RSA key, in whose queue the handshakes wait.
+    pub(super) rsa_owner: Option<BackendId>,
+}
+
+impl Candidates {
+    /// Appends a certificate of `namespace`.
+    pub(crate) fn push(&mut self, namespace: &str, certified: Arc<CertifiedKey>) {
+        if certified.key.algorithm() == SignatureAlgorithm::RSA {
+            self.rsa_owner.get_or_insert_with(|| BackendId::new(namespace, ""));
+        }
+        self.keys.push(certified);
+    }
+
+    /// Returns whether there is no certificate.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+}
 
 impl ResolvesServerCert for Candidates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let schemes = hello.signature_schemes();
-        let supported = || self.0.iter().filter(|c| c.key.choose_scheme(schemes).is_some());
-        let name =
-            if self.0.len() > 1 { hello.server_name().and_then(|name| ServerName::try_from(name).ok()) } else { None };
+        let supported = || self.keys.iter().filter(|c| c.key.choose_scheme(schemes).is_some());
+        let name = if self.keys.len() > 1 {
+            hello.server_name().and_then(|name| ServerName::try_from(name).ok())
+        } else {
+            None
+        };
         name.and_then(|name| supported().find(|c| is_valid_for(c, &name))).or_else(|| supported().next()).cloned()
     }
 }

@@ -5,17 +5,19 @@ pub mod certificate;
 pub mod client_auth;
 mod direct_trust;
 mod distinguished_name;
-mod large_key;
 mod ticketer;
 
+use std::io;
 use std::sync::{Arc, OnceLock};
 
 use config::{ListenerBody, TlsVersions};
 use rustls::crypto::CryptoProvider;
-use rustls::server::{ClientHello, NoServerSessionStorage};
+use rustls::server::{Accepted, ClientHello, NoServerSessionStorage};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
+use tokio_rustls::server::{StartHandshake, TlsStream};
 
+use crate::budget::{self, BackendId, Charge, MeteredStream};
 use certificate::Candidates;
 use client_auth::ClientAuth;
 use ticketer::HostTicketer;
@@ -40,6 +42,12 @@ pub struct Termination {
     ticketer: Arc<Ticketer>,
     default: Option<Arc<Candidates>>,
     is_default_configured: bool,
+}
+
+/// The server side of one handshake.
+pub(crate) struct Server {
+    config: Arc<ServerConfig>,
+    rsa_owner: Option<BackendId>,
 }
 
 impl Tls {
@@ -73,7 +81,7 @@ impl Tls {
             TlsVersions::Tls12 => builder.with_protocol_versions(&[&TLS12]),
             TlsVersions::Tls13 => builder.with_protocol_versions(&[&TLS13]),
         }?;
-        let mut template = versions.clone().with_no_client_auth().with_cert_resolver(Arc::new(Candidates(Vec::new())));
+        let mut template = versions.clone().with_no_client_auth().with_cert_resolver(Arc::new(Candidates::default()));
         if !body.options.http1_only {
             template.alpn_protocols.push(b"h2".to_vec());
         }
@@ -97,15 +105,17 @@ impl Tls {
     /// # Errors
     /// Fails if key generation fails.
     pub fn self_signed(&self) -> Result<Arc<Candidates>, String> {
-        self.self_signed
-            .get_or_init(|| Ok(Arc::new(Candidates(vec![certificate::self_signed(&self.provider)?]))))
-            .clone()
+        let generate = || {
+            let keys = vec![certificate::self_signed(&self.provider)?];
+            Ok(Arc::new(Candidates { keys, rsa_owner: None }))
+        };
+        self.self_signed.get_or_init(generate).clone()
     }
 }
 
 impl Termination {
     /// Returns the configuration for the handshake of a stream.
-    pub(crate) fn stream_server(&self, certificates: &Arc<Candidates>, hello: &ClientHello<'_>) -> ServerConfig {
+    pub(crate) fn stream_server(&self, certificates: &Arc<Candidates>, hello: &ClientHello<'_>) -> Server {
         let mut server = self.template.clone();
         server.cert_resolver = Arc::clone(certificates) as _;
         server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, Some(certificates)));
@@ -113,14 +123,16 @@ impl Termination {
         // `sslnegotiation=direct` they offer nothing else and fail without it.
         let offered = hello.alpn().into_iter().flatten();
         server.alpn_protocols = offered.filter(|protocol| *protocol == b"postgresql").map(<[u8]>::to_vec).collect();
-        server
+        Server { config: Arc::new(server), rsa_owner: certificates.rsa_owner }
     }
 
     /// Returns the certificates for a client without SNI. Those of the catch-all come before a self-signed default.
     pub(crate) fn without_sni(&self, of_catch_all: Option<&Arc<Candidates>>) -> Arc<Candidates> {
         let default = self.default.as_ref();
         let order = if self.is_default_configured { [default, of_catch_all] } else { [of_catch_all, default] };
-        Arc::new(Candidates(order.into_iter().flatten().flat_map(|candidates| candidates.0.clone()).collect()))
+        let keys = order.iter().flatten().flat_map(|candidates| candidates.keys.clone()).collect();
+        let rsa_owner = order.iter().flatten().find_map(|candidates| candidates.rsa_owner);
+        Arc::new(Candidates { keys, rsa_owner })
     }
 
     /// Returns the configuration for one handshake, or `None` if there is no certificate.
@@ -128,19 +140,36 @@ impl Termination {
         &self,
         own: Option<&Arc<Candidates>>,
         client_auth: Option<&Arc<ClientAuth>>,
-    ) -> Option<ServerConfig> {
+    ) -> Option<Server> {
         let certificates = Arc::clone(own.or(self.default.as_ref())?);
+        let rsa_owner = certificates.rsa_owner;
         let Some(client_auth) = client_auth.cloned() else {
             let mut server = self.template.clone();
             server.cert_resolver = certificates;
             server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, own));
-            return Some(server);
+            return Some(Server { config: Arc::new(server), rsa_owner });
         };
         let mut server = self.versions.clone().with_client_cert_verifier(client_auth).with_cert_resolver(certificates);
         server.alpn_protocols.clone_from(&self.template.alpn_protocols);
         // Disable resumption, so that every connection proves possession of its key.
         server.session_storage = Arc::clone(&self.template.session_storage);
         server.send_tls13_tickets = 0;
-        Some(server)
+        Some(Server { config: Arc::new(server), rsa_owner })
+    }
+}
+
+impl Server {
+    /// Completes the handshake that began with `hello`.
+    pub(crate) async fn accept(
+        self,
+        hello: Accepted,
+        socket: MeteredStream,
+        charge: &Charge,
+    ) -> io::Result<TlsStream<MeteredStream>> {
+        // `into_stream` already signs.
+        let handshake = async move { StartHandshake::from_parts(hello, socket).into_stream(self.config).await };
+        let Some(owner) = self.rsa_owner else { return handshake.await };
+        charge.set_namespace(owner);
+        budget::offload_rsa(Box::pin(handshake)).await
     }
 }

@@ -87,7 +87,7 @@ pub(super) struct HostTicketer {
 impl HostTicketer {
     /// `own` are the host's certificates. The default certificate does not count, because each proxy may have its own.
     pub(super) fn new(keys: &Arc<Ticketer>, own: Option<&Arc<Candidates>>) -> HostTicketer {
-        let leaves = own.iter().flat_map(|own| &own.0).filter_map(|certified| certified.cert.first());
+        let leaves = own.iter().flat_map(|own| &own.keys).filter_map(|certified| certified.cert.first());
         let digests: Vec<u8> = leaves.flat_map(|leaf| Digest::of(leaf).0).collect();
         HostTicketer { keys: Arc::clone(keys), certificates: Digest::of(&digests) }
     }

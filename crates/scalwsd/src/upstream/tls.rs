@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use config::{BackendTls, Domain, SubjectAltName, TlsVersions, UpstreamProtocol};
+use futures_util::future::Either;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
@@ -13,7 +14,8 @@ use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureAlgorithm,
+    SignatureScheme,
 };
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::TlsConnector;
@@ -23,7 +25,7 @@ use x509_parser::extensions::GeneralName;
 
 use super::member::ConnectError;
 use super::member_stream::MemberStream;
-use crate::budget::Cost;
+use crate::budget::{self, Cost};
 use crate::protocol::headers::subrequest::ALPN_MARK;
 use crate::protocol::socket::Socket;
 use crate::resource::{Fault, Keys};
@@ -46,6 +48,7 @@ pub struct MemberTls {
     pub(super) identity: u64,
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
+    has_rsa_key: bool,
 }
 
 impl MemberTls {
@@ -86,6 +89,7 @@ impl MemberTls {
             .map_err(|e| Fault::invalid(format!("tls.versions: {e}")))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
+        let has_rsa_key = certificate.as_ref().is_some_and(|own| own.key.algorithm() == SignatureAlgorithm::RSA);
         let mut config = match certificate {
             Some(certificate) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certificate))),
             None => builder.with_no_client_auth(),
@@ -94,7 +98,7 @@ impl MemberTls {
         config.enable_sni = !tls.without_sni;
         // Sessions are cached by server name, which all members share, and resumption skips verification.
         config.resumption = Resumption::disabled();
-        Ok(MemberTls { identity: NEXT.fetch_add(1, Ordering::Relaxed), config: Arc::new(config), name })
+        Ok(MemberTls { identity: NEXT.fetch_add(1, Ordering::Relaxed), config: Arc::new(config), name, has_rsa_key })
     }
 
     /// Performs the handshake within `ms` milliseconds; 0 disables the timeout.
@@ -107,6 +111,11 @@ impl MemberTls {
         let limit = if ms == 0 { Duration::MAX } else { Duration::from_millis(ms) };
         let _memory = stream.tcp().memory().reserve(Cost::HANDSHAKE_BYTES as usize);
         let handshake = TlsConnector::from(Arc::clone(&self.config)).connect(self.name.clone(), stream);
+        let handshake = if self.has_rsa_key {
+            Either::Left(Box::pin(budget::offload_rsa(handshake)))
+        } else {
+            Either::Right(handshake)
+        };
         let result =
             tokio::time::timeout(limit, handshake).await.map_err(|_| ConnectError::TimedOut { address, ms })?;
         result.map_err(|error| ConnectError::Tls {

@@ -63,7 +63,7 @@ impl Builder {
             }
             (TypedName::Certificate(name), Some(Body::Certificate(body))) => {
                 state.certificates.remove(&name);
-                certificate::load(&name.namespace, &body, &self.keys).map(|certificate| {
+                certificate::load(&body, &self.keys).map(|certificate| {
                     state.certificates.insert(name, certificate);
                 })
             }
@@ -214,8 +214,13 @@ impl Builder {
 
 /// Returns the live certificates among `names`, or `None` if there are none.
 fn candidates(names: &[config::CertificateName], state: &State) -> Option<Arc<Candidates>> {
-    let live: Vec<_> = names.iter().filter_map(|name| state.certificates.get(name).map(Arc::clone)).collect();
-    (!live.is_empty()).then(|| Arc::new(Candidates(live)))
+    let mut live = Candidates::default();
+    for name in names {
+        if let Some(certified) = state.certificates.get(name) {
+            live.push(&name.namespace, Arc::clone(certified));
+        }
+    }
+    (!live.is_empty()).then(|| Arc::new(live))
 }
 
 fn fragment(
