@@ -7,6 +7,7 @@ use std::time::Duration;
 use agent::connection::replicas::{Options, Replicas};
 use agent::connection::{self, Opened};
 use anyhow::{Context, Result, ensure};
+use proxy_api::Digest;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
@@ -133,6 +134,13 @@ impl AgentGroup {
     /// Returns the agents' progress.
     pub fn progress(&self) -> &Arc<Progress> {
         &self.progress
+    }
+
+    /// Stops the agents, and returns the roots of the configuration and of the member sets of each.
+    pub fn stop(self) -> Vec<Option<(Digest, Digest)>> {
+        let agents = self.agents.clone();
+        drop(self);
+        agents.iter().map(|agent| agent.blocking_lock().roots()).collect()
     }
 }
 

@@ -186,6 +186,11 @@ impl SwarmAgent {
         }
     }
 
+    /// Returns the roots of the configuration and of the member sets, computed from what the agent holds.
+    pub(crate) fn roots(&self) -> Option<(Digest, Digest)> {
+        Some((self.volume.applied?.1, self.volume.members.current_root()))
+    }
+
     /// Runs until the stream closes or is replaced.
     pub(crate) async fn run_session(&mut self, link: Link, control: &mut impl StreamControl) -> Ended {
         let mut ended = Ended { served: false, responded: false, close: None };

@@ -69,21 +69,26 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         "--proxies must ascend from 1"
     );
     let dir = tempfile::tempdir_in("/dev/shm")?;
-    let (manifests, state, log) = (dir.path().join("manifests"), dir.path().join("state"), dir.path().join("log"));
+    let [manifests, state, log] = ["manifests", "state", "log"].map(|name| dir.path().join(name));
     write_routes(&manifests, options)?;
     let mut version = 0;
     write_marker(&manifests, version)?;
     let supervisor = Supervisor::new(&log)?;
     let leader = supervisor.start(&manifests, &state, None)?;
-    let (mut pods, mut starts, mut changes) = (Vec::new(), String::new(), String::new());
+    let mut pods = Vec::new();
+    let mut starts = String::new();
+    let mut changes = String::new();
     let mut series = ["p50", "maximum"].map(|name| Series::measured(name, Vec::new()));
     for &size in &options.proxies {
-        let (running, began, leader_cpu) = (pods.len(), Instant::now(), leader.cpu());
+        let running = pods.len();
+        let began = Instant::now();
+        let leader_cpu = leader.cpu();
         for number in running..size {
             pods.push(start_pod(&supervisor, dir.path(), number)?);
         }
         wait_served(&mut connect(&pods)?, version)?;
-        let (elapsed, leader_cpu) = (began.elapsed(), leader.cpu().since(&leader_cpu));
+        let elapsed = began.elapsed();
+        let leader_cpu = leader.cpu().since(&leader_cpu);
         let last = &pods[size - 1].proxy;
         let pod_cpu = [last.worker()?, last.process("scalws-agent")?].map(|it| Cpu::of(it.pid.cast_unsigned()).total());
         let resyncs = fs::read_to_string(&log)?.matches(OVERDUE).count();
@@ -98,7 +103,9 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         );
 
         check_digests(&pods, &state)?;
-        let (mut connections, mut times, leader_cpu) = (connect(&pods)?, Samples::default(), leader.cpu());
+        let mut connections = connect(&pods)?;
+        let mut times = Samples::default();
+        let leader_cpu = leader.cpu();
         for _ in 0..options.changes {
             version += 1;
             let began = Instant::now();
@@ -136,7 +143,9 @@ fn change_row(
     before: &Cpu,
     ask: impl FnOnce() -> Result<()>,
 ) -> Result<String> {
-    let (cpu, memory, began) = (per(leader.cpu().since(before), times.count()), leader.memory()?, Instant::now());
+    let cpu = per(leader.cpu().since(before), times.count());
+    let memory = leader.memory()?;
+    let began = Instant::now();
     ask()?;
     let cells = [times.median(), times.percentile(1.0), began.elapsed(), cpu].map(millis).join(" | ");
     Ok(format!("| {size} | {cells} | {} | {} |\n", memory.resident / 1024, memory.peak / 1024))
@@ -149,8 +158,9 @@ fn write_routes(dir: &Path, options: &Options) -> Result<()> {
     for first in (0..options.routes).step_by(100) {
         let mut objects = Vec::new();
         for number in first..options.routes.min(first + 100) {
-            let (namespace, name, host) =
-                (format!("n{}", number / 100), format!("a{number}"), format!("a{number}.test"));
+            let namespace = format!("n{}", number / 100);
+            let name = format!("a{number}");
+            let host = format!("{name}.test");
             let metadata =
                 format!("{{name: {name}, namespace: {namespace}, labels: {{kubernetes.io/service-name: {name}}}}}");
             objects.push(format!(
@@ -187,9 +197,10 @@ fn write_marker(dir: &Path, version: usize) -> Result<()> {
 fn start_pod(supervisor: &Supervisor, dir: &Path, number: usize) -> Result<Pod> {
     let network = Network::new(true).context("failed to create a network namespace; this needs root and iproute2")?;
     let enrollment = &supervisor.enrollment;
-    let (ca_file, token) =
-        (enrollment.directory.join(pki::ca_dir::CERTIFICATE), enrollment.token(&format!("p{number}"))?);
-    let (hosts, ports) = ([enrollment.push.ip().to_string()], [enrollment.enroll.port(), enrollment.push.port()]);
+    let ca_file = enrollment.directory.join(pki::ca_dir::CERTIFICATE);
+    let token = enrollment.token(&format!("p{number}"))?;
+    let hosts = [enrollment.push.ip().to_string()];
+    let ports = [enrollment.enroll.port(), enrollment.push.port()];
     Ok(Pod { proxy: Proxy::start_in(Some(&network), dir, &hosts, ports, &ca_file, &token, None)?, network })
 }
 
@@ -210,7 +221,8 @@ fn connect(pods: &[Pod]) -> Result<Vec<BufReader<TcpStream>>> {
 }
 
 fn wait_served(connections: &mut [BufReader<TcpStream>], version: usize) -> Result<()> {
-    let (began, expected) = (Instant::now(), format!("/v{version}/"));
+    let began = Instant::now();
+    let expected = format!("/v{version}/");
     for connection in connections {
         loop {
             connection.get_mut().write_all(b"HEAD / HTTP/1.1\r\nHost: marker.test\r\n\r\n")?;

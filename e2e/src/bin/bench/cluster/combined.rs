@@ -1,6 +1,7 @@
 //! `bench combined` measures push lag in a large cluster during endpoint churn and a leader failover.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -117,7 +118,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let group = AgentGroup::start_current(swarm.handle(), CONTROLLERS, ca_file, tokens, sets, decoding, LIMIT)?;
     report(&format!("{agents} agents are current"));
 
-    let progress = group.progress();
+    let progress = &Arc::clone(group.progress());
     progress.measure_staleness(1, services);
     progress.keep_lags();
     let traffic = Traffic::start(Plan {
@@ -135,14 +136,17 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let complete = || Ok(progress.staleness_samples() >= changes * agents as u64);
     until(LIMIT, "every agent acknowledges every change", complete).with_context(|| progress.describe())?;
     progress.check_updates()?;
+    let (traffic, counts, lags) = (traffic.stop()?, progress.counts(), progress.take_lags());
+    ensure!(counts.back == 0, "an agent went back to an older version");
+    let roots = group.stop();
     let root = |path| {
         let response = runtime.block_on(unix_json(&proxy.volume().join("admin.sock"), path))?;
         anyhow::Ok(response["root"].as_str().context("no root")?.parse()?)
     };
-    let match_proxy = || Ok(progress.holding((root("/v1/config")?, root("/v1/upstreams")?)) == agents);
-    until(LIMIT, "all agents have the digests of the real proxy", match_proxy).with_context(|| progress.describe())?;
-    let (traffic, counts, lags) = (traffic.stop()?, progress.counts(), progress.take_lags());
-    ensure!(counts.back == 0, "an agent went back to an older version");
+    until(LIMIT, "all agents have the digests of the real proxy", || {
+        let of_proxy = Some((root("/v1/config")?, root("/v1/upstreams")?));
+        Ok(roots.iter().all(|of_agent| *of_agent == of_proxy))
+    })?;
 
     print_lags(&lags, &failover);
     let span = lags.last().zip(lags.first()).map(|(last, first)| last.written - first.written).unwrap_or_default();
