@@ -31,7 +31,8 @@ const SUPERSEDED_MS: u64 = 5_000;
 const MAX_RETRIES: u32 = 8;
 /// Initial timeouts with several candidates. They double each time that the same candidate times out.
 const CONNECT_MS: u64 = 1_000;
-const RESPONSE_MS: u64 = 2_000;
+/// Long, because a replica that has opened the stream is busy rather than down.
+const RESPONSE_MS: u64 = 8_000;
 /// Maximum timeouts, which also apply to a single candidate.
 const MAX_CONNECT_MS: u64 = 10_000;
 const MAX_RESPONSE_MS: u64 = 15_000;
@@ -41,7 +42,7 @@ const MAX_RESPONSE_MS: u64 = 15_000;
 pub struct Attempt {
     /// The controller replica to connect to.
     pub address: Addresses,
-    /// Timeout for TCP, TLS and opening the stream together.
+    /// Timeout for the TCP and TLS handshakes together.
     pub connect_ms: u64,
     /// Timeout for the first response to Hello.
     pub response_ms: u64,

@@ -27,6 +27,8 @@ const NO_CANDIDATES_RETRY: Duration = Duration::from_millis(100);
 const RENEW_RETRY: Duration = Duration::from_secs(30);
 /// Timeout for a renewal while a stream is open.
 const RENEW: Duration = Duration::from_secs(10);
+/// Enrollment may take this many times as long as a TLS handshake.
+const ENROLL_FACTOR: u32 = 3;
 /// After this many consecutive failures per candidate, the agent discards its certificate and enrolls again.
 const FAILURES_BEFORE_REENROLL: usize = 3;
 
@@ -107,7 +109,7 @@ impl<B: Bootstrap> Enrollment<B> {
         let enrolled =
             timeout(limit, enroll_with_fallback(address, self.cached_bundle.as_deref(), &configured, token)).await;
         let credentials =
-            enrolled.map_err(|_| LinkError::Timeout { what: "enrollment", address: address.to_owned() })??;
+            enrolled.map_err(|_| ClientError::Timeout { what: "enrollment", address: address.to_owned() })??;
         tracing::info!(renew_after_s = credentials.renew_after.as_secs(), "enrolled");
         self.status.certificate_expiration.set(expiration(&credentials));
         let renew_at = Instant::now() + credentials.renew_after;
@@ -139,11 +141,9 @@ impl<B: Bootstrap> Enrollment<B> {
 
     async fn open(&mut self, attempt: &Attempt) -> Result<Link, LinkError> {
         let connect = Duration::from_millis(attempt.connect_ms);
-        let response = Duration::from_millis(attempt.response_ms);
-        let credentials = self.current(&attempt.address, connect + response).await?;
-        let opened = timeout(connect, client::connect(&attempt.address.push, &credentials)).await;
-        let opened = opened
-            .map_err(|_| LinkError::Timeout { what: "opening the stream", address: attempt.address.push.clone() })?;
+        let credentials = self.current(&attempt.address, ENROLL_FACTOR * connect).await?;
+        let address = &attempt.address.push;
+        let opened = client::connect_with(address, &credentials, connect, client::dial(address)).await;
         if let (Err(ClientError::Untrusted { .. }), Some(identity)) = (&opened, &mut self.identity) {
             // The CA may have been replaced, so enroll again at the next attempt. Keep the certificate in case only
             // this address is wrong.
@@ -190,13 +190,11 @@ enum LinkError {
     Bootstrap(#[from] BootstrapError),
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("{what} timed out at controller {address}")]
-    Timeout { what: &'static str, address: String },
 }
 
 impl LinkError {
     fn outcome(&self) -> Outcome {
-        if matches!(self, LinkError::Timeout { .. }) { Outcome::Silent } else { Outcome::Failed }
+        if matches!(self, LinkError::Client(ClientError::Timeout { .. })) { Outcome::Silent } else { Outcome::Failed }
     }
 }
 

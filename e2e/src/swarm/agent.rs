@@ -138,7 +138,7 @@ impl Enrolled {
         let dial = move || -> std::pin::Pin<Box<dyn Future<Output = io::Result<Metered>> + Send>> {
             Box::pin(meter.clone().dial(to, number))
         };
-        client::connect_with(&at.push.to_string(), &self.credentials, dial).await
+        client::connect_with(&at.push.to_string(), &self.credentials, client::CONNECT, dial).await
     }
 }
 

@@ -154,7 +154,7 @@ fn timeouts_start_short_only_with_several_candidates() {
         limits.push((attempt.connect_ms, attempt.response_ms));
         several.ended(n * 10_000, 0, false, &Outcome::Silent);
     }
-    assert_eq!((limits[0], limits[2], limits[3]), ((1_000, 2_000), (1_000, 2_000), (2_000, 4_000)));
+    assert_eq!((limits[0], limits[2], limits[3]), ((1_000, 8_000), (1_000, 8_000), (2_000, 15_000)));
     assert_eq!(limits[29], (MAX_CONNECT_MS, MAX_RESPONSE_MS));
 }
 

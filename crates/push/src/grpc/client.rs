@@ -14,6 +14,7 @@ use rustls::ClientConfig;
 use rustls_pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
@@ -24,8 +25,8 @@ use super::tls::{self, CONTROLLER_NAME};
 use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW, link};
 use crate::limits;
 
-/// Timeout for the TCP connection and the TLS handshake together.
-const CONNECT: Duration = Duration::from_secs(10);
+/// Timeout for the TCP connection and the TLS handshake together, and then for opening the stream.
+pub const CONNECT: Duration = Duration::from_secs(10);
 /// Timeout for the enrollment request.
 const ENROLL: Duration = Duration::from_secs(30);
 
@@ -65,6 +66,14 @@ pub enum ClientError {
         address: String,
         /// The underlying error.
         cause: String,
+    },
+    /// The controller did not respond in time.
+    #[error("{what} timed out at controller {address}")]
+    Timeout {
+        /// The step that timed out.
+        what: &'static str,
+        /// The controller's address.
+        address: String,
     },
     /// The server certificate failed verification against the CA bundle. No token was sent.
     #[error("failed to verify the controller certificate at {address}: {cause}")]
@@ -119,7 +128,7 @@ where
     let channel = channel_with(address, tls::client(roots, None)?, dial).await?;
     let request = EnrollRequest { csr: csr.into(), token: token.to_string() };
     let mut client = EnrollmentClient::new(channel).max_decoding_message_size(limits::MESSAGE);
-    let response = tokio::time::timeout(ENROLL, client.enroll(request)).await;
+    let response = timeout(ENROLL, client.enroll(request)).await;
     let response = response.map_err(|_| ClientError::Response("enrollment timed out"))?;
     let response = response.map_err(|status| ClientError::Refused(status.message().to_owned()))?.into_inner();
     let der = |certificates: Vec<bytes::Bytes>| -> Vec<CertificateDer<'static>> {
@@ -136,22 +145,27 @@ where
 
 /// Opens the push stream. The session is responsible for sending Hello.
 pub async fn connect(address: &str, credentials: &Credentials) -> Result<Link, ClientError> {
-    connect_with(address, credentials, dial(address)).await
+    connect_with(address, credentials, CONNECT, dial(address)).await
 }
 
-/// Like [`connect`], but connects with `dial`, for example to choose the source address.
-pub async fn connect_with<D, F, IO>(address: &str, credentials: &Credentials, mut dial: D) -> Result<Link, ClientError>
+/// Like [`connect`], but connects with `dial`, and within `handshake_limit`. A controller that completes the TLS
+/// handshake is alive and gets longer for the rest, because a retry would only add to its load.
+pub async fn connect_with<D, F, IO>(
+    address: &str,
+    credentials: &Credentials,
+    handshake_limit: Duration,
+    mut dial: D,
+) -> Result<Link, ClientError>
 where
     D: FnMut() -> F + Send + 'static,
     F: Future<Output = io::Result<IO>> + Send + 'static,
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let config = tls::client(&credentials.ca_bundle, Some((&credentials.chain, &credentials.key)))?;
-    let connected = tokio::time::timeout(CONNECT, handshake(TlsConnector::from(Arc::new(config)), dial())).await;
-    let io = connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-    let io = io.map_err(|error| connect_error(address, &error))?;
-    let opened = tokio::time::timeout(CONNECT, link::open(io)).await;
-    let opened = opened.map_err(|_| ClientError::Response("timed out opening the stream"))?;
+    let timed_out = |what| ClientError::Timeout { what, address: address.to_owned() };
+    let connected = timeout(handshake_limit, handshake(TlsConnector::from(Arc::new(config)), dial())).await;
+    let io = connected.map_err(|_| timed_out("the TLS handshake"))?.map_err(|error| connect_error(address, &error))?;
+    let opened = timeout(CONNECT, link::open(io)).await.map_err(|_| timed_out("opening the stream"))?;
     opened.map_err(|status| match std::error::Error::source(&status) {
         Some(cause) => connect_error(address, cause),
         None => ClientError::Refused(status.message().to_owned()),
@@ -163,7 +177,8 @@ pub async fn channel(address: &str, config: ClientConfig) -> Result<Channel, Cli
     channel_with(address, config, dial(address)).await
 }
 
-fn dial(address: &str) -> impl FnMut() -> BoxFuture<'static, io::Result<TcpStream>> + Send + 'static {
+/// Returns a function that opens a TCP connection to `address`.
+pub fn dial(address: &str) -> impl FnMut() -> BoxFuture<'static, io::Result<TcpStream>> + Send + 'static {
     let address = address.to_owned();
     move || {
         let address = address.clone();

@@ -598,6 +598,29 @@ async fn an_unfinished_handshake_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_short_timeout_ends_with_the_tls_handshake() {
+    let controller = Controller::start(&[]).await;
+    let credentials = controller.good("uid-1");
+    let times_out = async |listener: &TcpListener, limit| {
+        let address = listener.local_addr().unwrap().to_string();
+        match within("connect", client::connect_with(&address, &credentials, limit, client::dial(&address))).await {
+            Err(client::ClientError::Timeout { what, .. }) => what,
+            other => panic!("{other:?}"),
+        }
+    };
+    let frozen = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    assert_eq!(times_out(&frozen, Duration::from_millis(10)).await, "the TLS handshake");
+
+    let busy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let acceptor = tokio_rustls::TlsAcceptor::from(controller.push_tls.load_full());
+    let handshake = async { acceptor.accept(busy.accept().await.unwrap().0).await.unwrap() };
+    let began = std::time::Instant::now();
+    let (what, _connection) = tokio::join!(times_out(&busy, client::CONNECT / 2), handshake);
+    assert_eq!(what, "opening the stream");
+    assert!(began.elapsed() >= client::CONNECT);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn authenticated_connections_of_one_source_are_bounded() {
     let limits = Limits { per_source: 2, ..Limits::default() };
     let controller = Controller::start_with(&[], limits).await;
