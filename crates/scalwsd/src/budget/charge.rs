@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::eviction::{Activity, BackendId, Usage};
 use super::limits::{Cost, Resource};
 use super::scheduler::{Estimate, Turn};
-use super::{Budget, Overload, QuotaShare, REGISTRIES, client_key};
+use super::{Budget, Overload, QuotaShare, REGISTRIES, TlsRole, client_key};
 use crate::clock;
 
 /// The polls for which a task of an evicted charge does not wait, so that it can release its memory.
@@ -340,13 +340,12 @@ pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(future: F) -> Join
     }
 }
 
-/// Awaits a TLS handshake that may sign with an RSA key, in the queues of the current task's client and namespace.
-pub(crate) async fn offload_rsa<F: Future<Output: Send> + Send + 'static>(handshake: F) -> F::Output {
+/// Awaits a TLS handshake that may sign with an RSA key, in the queues of `role` and of the current task's client.
+pub(crate) async fn offload_rsa<F: Future<Output: Send> + Send + 'static>(role: TlsRole, handshake: F) -> F::Output {
     let Ok(Spawner(holder)) = CURRENT.try_with(Spawner::clone) else { return handshake.await };
     let client = holder.state.lock().client;
-    let namespace = holder.namespace.load(Ordering::Relaxed);
     // The current task could wait long for its turn, and would hold the permits of the queue meanwhile.
-    let task = tokio::spawn(async move { holder.budget.rsa_queue.run(client, namespace, handshake).await });
+    let task = tokio::spawn(async move { holder.budget.rsa_queue.run(client, role, handshake).await });
     match AbortOnDropHandle::new(task).await.map_err(JoinError::try_into_panic) {
         Ok(output) => output,
         Err(Ok(panic)) => std::panic::resume_unwind(panic),

@@ -20,9 +20,9 @@ pub(super) struct FairQueues {
 pub(super) type Permits = [Option<OwnedSemaphorePermit>; 3];
 
 impl FairQueues {
-    /// Creates queues in which each user has `permits`.
-    pub(super) fn new(permits: usize) -> FairQueues {
-        let levels = std::array::from_fn(|_| (0..QUEUES).map(|_| Arc::new(Semaphore::new(permits))).collect());
+    /// Creates queues with these permits for each pair, client and namespace.
+    pub(super) fn new(permits: [usize; 3]) -> FairQueues {
+        let levels = permits.map(|permits| (0..QUEUES).map(|_| Arc::new(Semaphore::new(permits))).collect());
         FairQueues { hasher: RandomState::new(), levels }
     }
 

@@ -37,6 +37,7 @@ pub use limits::{Cost, Limits};
 pub use metrics::{BudgetMetrics, Overload};
 pub(crate) use quota::{Quota, QuotaShare};
 use rsa_queue::RsaQueue;
+pub(crate) use rsa_queue::TlsRole;
 use scheduler::Scheduler;
 pub(crate) use scheduler::poll_turn;
 pub(crate) use socket::MeteredStream;

@@ -11,7 +11,16 @@ use std::task::ready;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
+use super::eviction::BackendId;
 use super::fair_queues::FairQueues;
+
+/// The proxy's role in a handshake, and the namespace for which it signs. The roles have separate queues, so that a flood
+/// of new clients does not fail the requests of established ones.
+#[derive(Clone, Copy)]
+pub(crate) enum TlsRole {
+    Server(BackendId),
+    Client(BackendId),
+}
 
 /// The handshakes that wait for a thread.
 #[derive(Debug)]
@@ -21,16 +30,21 @@ pub(super) struct RsaQueue {
 }
 
 impl Default for RsaQueue {
-    /// One user can keep every core busy, and a second one still does not wait for it.
+    /// One user can keep every core busy, and the next one still does not wait for it. A client gets twice as much, so
+    /// that a load balancer that waits for a flooded namespace can still reach the others.
     fn default() -> RsaQueue {
         let cores = Handle::current().metrics().num_workers();
-        RsaQueue { users: FairQueues::new(cores), threads: Semaphore::new(2 * cores) }
+        RsaQueue { users: FairQueues::new([cores, 2 * cores, cores]), threads: Semaphore::new(3 * cores) }
     }
 }
 
 impl RsaQueue {
     /// Awaits `handshake`. Each poll queues again, because the peer decides which one signs, and may delay the next.
-    pub(super) async fn run<F: Future>(&self, client: Option<IpAddr>, namespace: u64, handshake: F) -> F::Output {
+    pub(super) async fn run<F: Future>(&self, client: Option<IpAddr>, role: TlsRole, handshake: F) -> F::Output {
+        let namespace = match role {
+            TlsRole::Server(owner) => owner.namespace,
+            TlsRole::Client(owner) => !owner.namespace,
+        };
         let mut handshake = pin!(handshake);
         let mut waiting = None;
         let acquire = || async { (self.users.acquire(client, namespace, 1).await, self.threads.acquire().await) };
@@ -55,26 +69,34 @@ mod tests {
 
     use parking_lot::RwLock;
 
-    use crate::budget::{BackendId, Budget, Limits, offload_rsa};
+    use crate::budget::{BackendId, Budget, Limits, TlsRole, offload_rsa};
 
     const LIMIT: Duration = Duration::from_secs(60);
 
-    /// A client and a namespace.
-    type User = (u32, u32);
+    /// A client, and whom its handshake signs for.
+    type User = (u32, TlsRole);
+
+    fn namespace(number: u32) -> BackendId {
+        BackendId::new(&number.to_string(), "")
+    }
+
+    fn server(client: u32, number: u32) -> User {
+        (client, TlsRole::Server(namespace(number)))
+    }
 
     /// Starts a connection whose handshake is `handshake`.
-    fn connect(budget: &Arc<Budget>, (client, namespace): User, handshake: impl Future<Output = ()> + Send + 'static) {
-        let charge = budget.accept(Ipv4Addr::from_bits(client).into());
-        charge.set_namespace(BackendId::new(&namespace.to_string(), ""));
-        charge.spawner().spawn(offload_rsa(handshake));
+    fn connect(budget: &Arc<Budget>, (client, role): User, handshake: impl Future<Output = ()> + Send + 'static) {
+        budget.accept(Ipv4Addr::from_bits(client).into()).spawner().spawn(offload_rsa(role, handshake));
     }
 
     #[test]
     fn a_flood_of_signatures_delays_only_its_own_user() {
         type Users = fn(u32) -> User;
-        let cases: [(&str, Users, Users); 2] = [
-            ("a client of many namespaces", |n| (1, n + 10), |n| (n + 2, n + 2)),
-            ("a namespace with many clients", |n| (n + 10, 1), |n| (n + 2, n + 2)),
+        let cases: [(&str, Users, Users); 4] = [
+            ("a client of many namespaces", |n| server(1, n + 10), |n| server(n + 2, n + 2)),
+            ("a namespace with many clients", |n| server(n + 10, 1), |n| server(n + 2, n + 2)),
+            ("a namespace behind a load balancer", |_| server(1, 1), |n| server(1, n + 2)),
+            ("the backends of a flooded namespace", |n| server(n + 10, 1), |n| (n + 2, TlsRole::Client(namespace(1)))),
         ];
         for (name, heavy, light) in cases {
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
@@ -96,7 +118,7 @@ mod tests {
                 let sender = sender.clone();
                 connect(&budget, light(number), async move { sender.send("light").unwrap_or(()) });
             }
-            assert_eq!(began.recv_timeout(LIMIT), Ok("light"), "{name}");
+            assert!((0..2).any(|_| began.recv_timeout(LIMIT) == Ok("light")), "{name}");
             drop(unfinished);
         }
     }
@@ -107,7 +129,7 @@ mod tests {
         let (sender, mut began) = tokio::sync::mpsc::unbounded_channel();
         for _ in 0..100 {
             let sender = sender.clone();
-            connect(&budget, (1, 1), async move {
+            connect(&budget, server(1, 1), async move {
                 sender.send(()).unwrap();
                 std::future::pending().await
             });

@@ -58,7 +58,7 @@ impl Default for Scheduler {
             was_late: AtomicBool::new(false),
             queues: LazyLock::new(|| {
                 let threads = Handle::current().metrics().num_workers();
-                FairQueues::new(PERMITS_PER_TURN as usize * TURNS_PER_THREAD * threads)
+                FairQueues::new([PERMITS_PER_TURN as usize * TURNS_PER_THREAD * threads; 3])
             }),
         }
     }

@@ -78,7 +78,7 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
         Handshake::Terminate { certificates, client_auth } => {
             let server = if name.is_empty() {
                 let deferred = client_auth.as_ref().map(|auth| Arc::new(auth.deferred()));
-                termination.server(Some(&termination.without_sni(certificates.as_ref())), deferred.as_ref())?
+                termination.server(Some(&termination.without_sni(certificates.as_ref(), hello)), deferred.as_ref())?
             } else {
                 termination.server(certificates.as_ref(), client_auth.as_ref())?
             };
@@ -142,7 +142,7 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
     };
     match decision {
         Some(Decision::Http { server, client_auth }) => {
-            let handshake = server.accept(hello, socket, &accepted.charge).await;
+            let handshake = server.accept(hello, socket).await;
             let socket = handshake.inspect_err(|_| sample_failure(proxy, accepted, &server_name))?;
             let chain = socket.get_ref().1.peer_certificates().unwrap_or_default();
             let client_auth = client_auth.map(|auth| Box::new(PresentedChain::verify(&auth, chain)));
@@ -153,7 +153,7 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
                 return Err(io::Error::other("the pool has no members"));
             }
             let Some(server) = server else { return Ok(Established::Passthrough(stream, socket, taken)) };
-            match server.accept(hello, socket, &accepted.charge).await {
+            match server.accept(hello, socket).await {
                 Ok(socket) => Ok(Established::Terminated(stream, Box::new(socket))),
                 Err(error) => {
                     stream.fail(&SendError::new(

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use config::CertificateBody;
 use proxy_api::admin::codes;
-use rustls::SignatureAlgorithm;
 use rustls::client::verify_server_name;
 use rustls::crypto::CryptoProvider;
 use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use rustls::{SignatureAlgorithm, SignatureScheme};
 use rustls_pki_types::{PrivateKeyDer, ServerName};
 
 use crate::budget::BackendId;
@@ -45,6 +45,11 @@ impl Candidates {
         self.keys.push(certified);
     }
 
+    /// Returns the certificates whose keys can sign with one of `schemes`.
+    pub(super) fn supported(&self, schemes: &[SignatureScheme]) -> impl Iterator<Item = &Arc<CertifiedKey>> {
+        self.keys.iter().filter(move |certified| certified.key.choose_scheme(schemes).is_some())
+    }
+
     /// Returns whether there is no certificate.
     pub(crate) fn is_empty(&self) -> bool {
         self.keys.is_empty()
@@ -53,8 +58,7 @@ impl Candidates {
 
 impl ResolvesServerCert for Candidates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let schemes = hello.signature_schemes();
-        let supported = || self.keys.iter().filter(|c| c.key.choose_scheme(schemes).is_some());
+        let supported = || self.supported(hello.signature_schemes());
         let name = if self.keys.len() > 1 {
             hello.server_name().and_then(|name| ServerName::try_from(name).ok())
         } else {

@@ -17,7 +17,7 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
 use tokio_rustls::server::{StartHandshake, TlsStream};
 
-use crate::budget::{self, BackendId, Charge, MeteredStream};
+use crate::budget::{self, BackendId, MeteredStream, TlsRole};
 use certificate::Candidates;
 use client_auth::ClientAuth;
 use ticketer::HostTicketer;
@@ -127,12 +127,16 @@ impl Termination {
     }
 
     /// Returns the certificates for a client without SNI. Those of the catch-all come before a self-signed default.
-    pub(crate) fn without_sni(&self, of_catch_all: Option<&Arc<Candidates>>) -> Arc<Candidates> {
+    pub(crate) fn without_sni(
+        &self,
+        of_catch_all: Option<&Arc<Candidates>>,
+        hello: &ClientHello<'_>,
+    ) -> Arc<Candidates> {
         let default = self.default.as_ref();
         let order = if self.is_default_configured { [default, of_catch_all] } else { [of_catch_all, default] };
-        let keys = order.iter().flatten().flat_map(|candidates| candidates.keys.clone()).collect();
-        let rsa_owner = order.iter().flatten().find_map(|candidates| candidates.rsa_owner);
-        Arc::new(Candidates { keys, rsa_owner })
+        let is_supported =
+            |candidates: &&Arc<Candidates>| candidates.supported(hello.signature_schemes()).next().is_some();
+        order.into_iter().flatten().find(is_supported).cloned().unwrap_or_default()
     }
 
     /// Returns the configuration for one handshake, or `None` if there is no certificate.
@@ -160,16 +164,10 @@ impl Termination {
 
 impl Server {
     /// Completes the handshake that began with `hello`.
-    pub(crate) async fn accept(
-        self,
-        hello: Accepted,
-        socket: MeteredStream,
-        charge: &Charge,
-    ) -> io::Result<TlsStream<MeteredStream>> {
+    pub(crate) async fn accept(self, hello: Accepted, socket: MeteredStream) -> io::Result<TlsStream<MeteredStream>> {
         // `into_stream` already signs.
         let handshake = async move { StartHandshake::from_parts(hello, socket).into_stream(self.config).await };
         let Some(owner) = self.rsa_owner else { return handshake.await };
-        charge.set_namespace(owner);
-        budget::offload_rsa(Box::pin(handshake)).await
+        budget::offload_rsa(TlsRole::Server(owner), Box::pin(handshake)).await
     }
 }

@@ -106,8 +106,10 @@ impl Pool {
         let sender = match &self.tls {
             None => handshake(stream, key, charge).await,
             Some(tls) => {
-                Box::pin(async { Ok(handshake(tls.connect(stream, address, connect_ms).await?, key, charge).await) })
-                    .await?
+                Box::pin(async {
+                    Ok(handshake(tls.connect(stream, self.id, address, connect_ms).await?, key, charge).await)
+                })
+                .await?
             }
         };
         sender.map_err(|e| refused(e.to_string()))

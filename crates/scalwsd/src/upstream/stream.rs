@@ -84,7 +84,7 @@ impl Pool {
         let tls = if with_tls { self.tls.as_deref() } else { None };
         Ok(match tls {
             None => Connection::new(stream),
-            Some(tls) => Connection::new(tls.connect(stream, address, connect_ms).await?),
+            Some(tls) => Connection::new(tls.connect(stream, self.id, address, connect_ms).await?),
         })
     }
 }

@@ -25,7 +25,7 @@ use x509_parser::extensions::GeneralName;
 
 use super::member::ConnectError;
 use super::member_stream::MemberStream;
-use crate::budget::{self, Cost};
+use crate::budget::{self, BackendId, Cost, TlsRole};
 use crate::protocol::headers::subrequest::ALPN_MARK;
 use crate::protocol::socket::Socket;
 use crate::resource::{Fault, Keys};
@@ -105,6 +105,7 @@ impl MemberTls {
     pub(super) async fn connect(
         &self,
         stream: MemberStream,
+        pool: BackendId,
         address: SocketAddr,
         ms: u64,
     ) -> Result<TlsStream<MemberStream>, ConnectError> {
@@ -112,7 +113,7 @@ impl MemberTls {
         let _memory = stream.tcp().memory().reserve(Cost::HANDSHAKE_BYTES as usize);
         let handshake = TlsConnector::from(Arc::clone(&self.config)).connect(self.name.clone(), stream);
         let handshake = if self.has_rsa_key {
-            Either::Left(Box::pin(budget::offload_rsa(handshake)))
+            Either::Left(Box::pin(budget::offload_rsa(TlsRole::Client(pool), handshake)))
         } else {
             Either::Right(handshake)
         };
