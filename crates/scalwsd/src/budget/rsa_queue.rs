@@ -106,7 +106,8 @@ mod tests {
             let unfinished = signature.write();
             let (sender, began) = mpsc::channel();
             for number in 0..100 {
-                let (signature, sender) = (Arc::clone(&signature), sender.clone());
+                let signature = Arc::clone(&signature);
+                let sender = sender.clone();
                 connect(&budget, heavy(number), async move {
                     let _test_has_ended = sender.send("heavy");
                     drop(signature.read());
