@@ -32,15 +32,18 @@ pub fn load(body: &CertificateBody, keys: &Keys) -> Result<Arc<CertifiedKey>, Fa
 #[derive(Debug, Default)]
 pub struct Candidates {
     pub(super) keys: Vec<Arc<CertifiedKey>>,
-    /// The namespace of the first certificate with an RSA key, in whose queue the handshakes wait.
+    /// The namespace of the largest RSA key, in whose queue the handshakes wait. Otherwise a tenant could list a shared
+    /// certificate first, and fill its queue with slow signatures.
     pub(super) rsa_owner: Option<BackendId>,
 }
 
 impl Candidates {
     /// Appends a certificate of `namespace`.
     pub(crate) fn push(&mut self, namespace: &str, certified: Arc<CertifiedKey>) {
-        if certified.key.algorithm() == SignatureAlgorithm::RSA {
-            self.rsa_owner.get_or_insert_with(|| BackendId::new(namespace, ""));
+        let size = |certified: &CertifiedKey| certified.key.public_key().map_or(0, |public| public.len());
+        let is_rsa = certified.key.algorithm() == SignatureAlgorithm::RSA;
+        if is_rsa && self.keys.iter().all(|other| size(other) < size(&certified)) {
+            self.rsa_owner = Some(BackendId::new(namespace, ""));
         }
         self.keys.push(certified);
     }
@@ -86,4 +89,26 @@ pub fn self_signed(provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, Strin
     let certificate = params.self_signed(&key).map_err(|e| e.to_string())?;
     let der = PrivateKeyDer::try_from(key.serialize_der()).map_err(str::to_owned)?;
     CertifiedKey::from_der(vec![certificate.der().clone()], der, provider).map(Arc::new).map_err(|e| e.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls_pki_types::pem::PemObject;
+
+    use super::*;
+
+    const PAIRS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../translate/tests/pairs");
+
+    #[test]
+    fn handshakes_wait_in_the_queue_of_the_largest_rsa_key() {
+        for names in [["p521", "pkcs1", "rsa8192"], ["rsa8192", "pkcs1", "p521"]] {
+            let mut candidates = Candidates::default();
+            for name in names {
+                let der = PrivateKeyDer::from_pem_file(format!("{PAIRS}/{name}.key")).unwrap();
+                let key = config::load_private_key(&der).unwrap();
+                candidates.push(name, Arc::new(CertifiedKey::new(Vec::new(), key)));
+            }
+            assert_eq!(candidates.rsa_owner, Some(BackendId::new("rsa8192", "")), "{names:?}");
+        }
+    }
 }
