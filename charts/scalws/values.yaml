@@ -19,7 +19,7 @@ controller:
   # The name and namespace of that other release.
   release: {name: scalws, namespace: scalws-system}
   # Tells installations in one cluster apart; at most one may leave it empty. It becomes a suffix of the controller names in the classes.
-  # A release without controllers needs the name of those that serve it (docs/guides/install.md#two-installations).
+  # A release without controllers needs the name of those that serve it (docs/guides/fleets.md#two-installations).
   name: ""
   # One replica is the leader. The others are warm standbys.
   replicas: 3
@@ -239,7 +239,7 @@ fleet:
     extraEnv: []
     extraVolumeMounts: []
 
-# A second GatewayClass, whose Gateways each get their own proxies and address (docs/guides/install.md#a-fleet-per-gateway).
+# A second GatewayClass, whose Gateways each get their own proxies and address (docs/guides/gateway-fleets.md).
 # Their pods use the values of `fleet`, except hostNetwork and hostPort.
 gatewayFleets:
   # Lets the controllers create workloads, within the bounds of an admission policy. Requires the Gateway API CRDs.
@@ -335,7 +335,7 @@ tenantAPI:
 userRoles:
   enabled: true
 
-# OpenTelemetry tracing, as the OTEL_* variables of controllers and proxies (docs/guides/monitoring.md#tracing). Proxies trace the routes that
+# OpenTelemetry tracing, as the OTEL_* variables of controllers and proxies (docs/guides/tracing.md). Proxies trace the routes that
 # fleet.settings.tracing.enabled or an annotation selects. With `headers` or `clientCertificate`, the proxies of Gateways get none of this.
 tracing:
   # The collector, such as https://otel-collector.monitoring:4318. Empty disables tracing.
@@ -384,7 +384,7 @@ prometheusRule:
   labels: {}
   # Names of alerts to omit.
   excludedAlerts: []
-  # Precedes docs/guides/alerts.md in each runbook_url: the address of a copy of this repository, with a final slash.
+  # Precedes docs/reference/alerts.md in each runbook_url: the address of a copy of this repository, with a final slash.
   runbookPrefix: ""
 
 # The dashboards in monitoring/ as a ConfigMap for the Grafana sidecar.

@@ -11,15 +11,19 @@ mod deny;
 mod docs;
 mod fuzz;
 mod log_events;
+mod markdown;
 mod mutants;
 mod nightly;
 mod python;
 mod release;
 mod repository;
+mod site;
 mod steps;
 mod test;
 mod tidy;
+mod tools;
 mod up;
+mod upgrade;
 mod version;
 
 use std::process::ExitCode;
@@ -52,7 +56,7 @@ enum Verb {
     /// Check crate layers, module cycles, file headers and sizes, terms, links, versions and planted bugs
     Tidy,
     /// Check the licenses and sources of dependencies, and banned crates
-    Deny,
+    Deny(deny::Options),
     /// Format every crate
     Fmt {
         /// Change nothing, fail if something is not formatted
@@ -67,14 +71,18 @@ enum Verb {
         #[arg(long)]
         check: bool,
     },
+    /// Build the documentation site in target/site, and check its links
+    Site,
     /// Fuzz the decoders and the router
     Fuzz(fuzz::Options),
     /// Run a benchmark on binaries that are built as they are shipped
     Bench(bench::Options),
-    /// Run the long checks: all seeds, full model check, soak, planted bugs, counts and fuzzing
+    /// Run the long checks: all seeds, full model check, soak, upgrade, release, planted bugs, counts and fuzzing
     Nightly(nightly::Options),
     /// Build the images, charts, manifests, CLI, SBOM and checksums of this version
     Release(release::Options),
+    /// Push the images and charts of a release to its registry, and sign them and the checksums
+    Publish(release::publish::Options),
     /// Run everything that must pass before a change lands
     Ci(ci::Options),
 }
@@ -87,14 +95,16 @@ fn run(verb: Verb) -> Result<()> {
         Verb::Cluster(options) => cluster::run(&options),
         Verb::Conformance(options) => conformance::run(&options),
         Verb::Tidy => tidy::run(),
-        Verb::Deny => deny::run(),
+        Verb::Deny(options) => deny::run(&options),
         Verb::Fmt { check } => fmt(check),
         Verb::Clippy => clippy(),
         Verb::Docs { check } => docs::run(check),
+        Verb::Site => site::run(),
         Verb::Fuzz(options) => fuzz::run(&options),
         Verb::Bench(options) => bench::run(&options),
         Verb::Nightly(options) => nightly::run(&options),
         Verb::Release(options) => release::run(&options),
+        Verb::Publish(options) => release::publish::run(&options),
         Verb::Ci(options) => ci::run(&options),
     }
 }

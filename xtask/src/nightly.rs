@@ -9,7 +9,7 @@ use crate::command::{self, cargo, program_at_root};
 use crate::steps::{self, Step};
 use crate::test::discovery::{self, Test};
 use crate::test::runner::Runner;
-use crate::{cluster, conformance, fuzz, mutants};
+use crate::{cluster, conformance, fuzz, mutants, tools, upgrade};
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Job {
@@ -25,8 +25,12 @@ enum Job {
     Cluster,
     /// Leader failures with a real API server
     Failover,
-    /// The cluster tests that run alone: upgrades, outages, slow links and resource limits
+    /// The cluster tests that run alone: the Helm lifecycle, outages, slow links and resource limits
     Serial,
+    /// An upgrade from the last release and a rollback, under traffic
+    Upgrade,
+    /// A release that is pushed to a local registry, verified, and installed as the install guide says
+    Release,
     /// Pairs of faults in a three-node installation
     FaultPairs,
     /// Mixed faults under traffic
@@ -50,6 +54,8 @@ impl Job {
             "e2e/sim" => Job::Sim,
             "e2e/process" => Job::Process,
             "e2e/cluster" if test.name.starts_with("failover::") => Job::Failover,
+            "e2e/cluster" if test.is_in_module("upgrade") => Job::Upgrade,
+            "e2e/cluster" if test.is_in_module("release_artifacts") => Job::Release,
             "e2e/cluster" if test.is_in_module("serial") => Job::Serial,
             "e2e/cluster" if test.is_in_module("fault_pairs") => Job::FaultPairs,
             "e2e/cluster" if test.matches(&["soak::memory"]) => Job::Memory,
@@ -65,32 +71,47 @@ impl Job {
         match self {
             Job::Sim => "--test=sim",
             Job::Process => "--test=process",
-            Job::Cluster | Job::Failover | Job::Serial | Job::FaultPairs | Job::Soak | Job::Memory => "--test=cluster",
-            _ => "--tests",
+            Job::Translate | Job::Crates => "--tests",
+            _ => "--test=cluster",
         }
     }
 
-    fn run(self, filter: &[String]) -> Result<()> {
+    fn run(self, options: &Options) -> Result<()> {
         match self {
             Job::IngressConformance => conformance::nightly_ingress(),
-            Job::Mutants => mutants::run(filter),
+            Job::Mutants => mutants::run(&options.filter),
             Job::Counts => counts(),
             Job::Fuzz => fuzz::run(&fuzz::Options::default()),
-            _ => tests(self, filter),
+            Job::Upgrade => {
+                let tree = upgrade::build(options.from.as_deref())?;
+                tests(self, &options.filter, &[("SCALWS_UPGRADE_FROM", &tree.to_string_lossy())])
+            }
+            Job::Release => {
+                let cosign = tools::COSIGN.find()?.display().to_string();
+                let crane = tools::CRANE.find()?.display().to_string();
+                // The test runs in a network namespace, where nothing can be downloaded.
+                tools::HELM.find()?;
+                tests(self, &options.filter, &[("SCALWS_COSIGN", &cosign), ("SCALWS_CRANE", &crane)])
+            }
+            _ => tests(self, &options.filter, &[]),
         }
     }
 }
 
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cargo xtask nightly                    every job, one after another; takes hours
-  cargo xtask nightly sim                all seeds and the full model check
-  cargo xtask nightly mutants no-fence   one planted bug")]
+  cargo xtask nightly                         every job, one after another; takes hours
+  cargo xtask nightly sim                     all seeds and the full model check
+  cargo xtask nightly mutants no-fence        one planted bug
+  cargo xtask nightly upgrade --from main~5   an upgrade from another commit")]
 pub(crate) struct Options {
     /// Run only this job
     job: Option<Job>,
     /// Run only the tests or planted bugs whose name contains one of these strings
     filter: Vec<String>,
+    /// The commit or tag that the job `upgrade` starts from [default: the last release before HEAD]
+    #[arg(long, value_name = "COMMIT")]
+    from: Option<String>,
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -98,14 +119,17 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let jobs = options.job.as_ref().map_or(Job::value_variants(), std::slice::from_ref);
     let mut named = Vec::new();
     for job in jobs {
-        named.extend(job.to_possible_value().map(|value| (value, || job.run(&options.filter))));
+        named.extend(job.to_possible_value().map(|value| (value, || job.run(options))));
     }
     steps::run(&named.iter().map(|(value, run)| -> Step { (value.get_name(), run) }).collect::<Vec<_>>(), false)
 }
 
-fn tests(job: Job, filter: &[String]) -> Result<()> {
-    // At full size, run time outweighs build time.
-    let build = cargo(["build", "--workspace", "--bins", job.test_targets(), "--config=profile.dev.opt-level=1"]);
+fn tests(job: Job, filter: &[String], env: &[(&str, &str)]) -> Result<()> {
+    let mut build = cargo(["build", "--workspace", "--bins", job.test_targets()]);
+    if !matches!(job, Job::Upgrade | Job::Release) {
+        // At full size, run time outweighs build time.
+        build.arg("--config=profile.dev.opt-level=1");
+    }
     let mut tests = discovery::list(build)?;
     tests.retain(|test| Job::of(test) == job && test.matches(filter));
     if tests.iter().any(|test| test.binary == "e2e/cluster") {
@@ -137,7 +161,8 @@ fn tests(job: Job, filter: &[String]) -> Result<()> {
         eprintln!("cluster: the test that needs gwctl and kstatus will fail: {why:#}");
     }
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
-    Runner { jobs, timeout: Duration::from_hours(1), env: &[("SCALWS_NIGHTLY", "1")] }.run(&tests)
+    let env = [env, &[("SCALWS_NIGHTLY", "1")]].concat();
+    Runner { jobs, timeout: Duration::from_hours(1), env: &env }.run(&tests)
 }
 
 fn counts() -> Result<()> {
@@ -152,4 +177,19 @@ fn counts() -> Result<()> {
         "--check",
         "docs/counts.tsv",
     ]))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum;
+
+    use super::Job;
+
+    #[test]
+    fn the_workflow_runs_every_job() {
+        let lines = include_str!("../../.github/workflows/nightly.yaml").lines();
+        let names = lines.filter_map(|line| line.trim().strip_prefix("- job: "));
+        let listed: Vec<_> = names.map(|name| Job::from_str(name, false).unwrap()).collect();
+        assert_eq!(listed, Job::value_variants());
+    }
 }

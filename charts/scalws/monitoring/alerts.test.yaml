@@ -15,7 +15,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, pod: edge-1, node: n1}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsproxystuck
+        runbook_url: docs/reference/alerts.md#scalwsproxystuck
         summary: Proxy edge-1 on node n1 of fleet a/b is not current.
         description: It may serve old routes and endpoints. Run `scalwsctl agents`.
   - {alertname: ScalwsProxyStuck, eval_time: 5m, exp_alerts: []}
@@ -34,7 +34,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsfleetstuck
+        runbook_url: docs/reference/alerts.md#scalwsfleetstuck
         summary: No proxy of fleet a/b is applying changes.
         description: They serve their last configuration. Run `scalwsctl agents`.
   - {alertname: ScalwsFleetStuck, eval_time: 4m, exp_alerts: []}
@@ -50,7 +50,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsnoleader
+        runbook_url: docs/reference/alerts.md#scalwsnoleader
         summary: No controller is the leader, or the leader is not scraped.
         description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
@@ -65,7 +65,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsnoleader
+        runbook_url: docs/reference/alerts.md#scalwsnoleader
         summary: No controller is the leader, or the leader is not scraped.
         description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
 - name: all controllers are gone
@@ -79,7 +79,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsnoleader
+        runbook_url: docs/reference/alerts.md#scalwsnoleader
         summary: No controller is the leader, or the leader is not scraped.
         description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - {alertname: ScalwsNoLeader, eval_time: 5m, exp_alerts: []}
@@ -97,7 +97,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsupdatespaused
+        runbook_url: docs/reference/alerts.md#scalwsupdatespaused
         summary: The controller detected a mass deletion and paused updates.
         description: If the deletion is intended, run `scalwsctl confirm`.
   - {alertname: ScalwsUpdatesPaused, eval_time: 4m, exp_alerts: []}
@@ -115,7 +115,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsdeletionunconfirmed
+        runbook_url: docs/reference/alerts.md#scalwsdeletionunconfirmed
         summary: A class or CRD that most routes depend on was deleted.
         description: The routes stay until you restore it or run `scalwsctl confirm`.
   - {alertname: ScalwsDeletionUnconfirmed, eval_time: 4m, exp_alerts: []}
@@ -133,7 +133,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: edge/public, reason: RolledBack}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsrolloutstalled
+        runbook_url: docs/reference/alerts.md#scalwsrolloutstalled
         summary: Fleet edge/public does not serve the settings of its ProxyFleet (RolledBack).
         description: Its proxies keep the last good settings. Run `scalwsctl status` for the cause.
   - {alertname: ScalwsRolloutStalled, eval_time: 4m, exp_alerts: []}
@@ -150,7 +150,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, kind: Secret}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwswatchfailing
+        runbook_url: docs/reference/alerts.md#scalwswatchfailing
         summary: A controller cannot watch objects of kind Secret.
         description: It does not see their changes. Run `scalwsctl check`.
   - {alertname: ScalwsWatchFailing, eval_time: 7m, exp_alerts: []}
@@ -165,7 +165,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsstatusbehind
+        runbook_url: docs/reference/alerts.md#scalwsstatusbehind
         summary: The status and Event write queue has not drained for 30 minutes.
         description: Object status may be stale; traffic is not affected. Run `scalwsctl check`.
   - {alertname: ScalwsStatusBehind, eval_time: 32m, exp_alerts: []}
@@ -182,7 +182,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, pod: edge-1}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwscertificateexpiring
+        runbook_url: docs/reference/alerts.md#scalwscertificateexpiring
         summary: The certificate of edge-1 was not renewed.
         description: Pushes stop when it expires. Check that pod's log.
   - {alertname: ScalwsCertificateExpiring, eval_time: 7m, exp_alerts: []}
@@ -197,7 +197,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, pod: a}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwscertificateexpiring
+        runbook_url: docs/reference/alerts.md#scalwscertificateexpiring
         summary: The certificate of a was not renewed.
         description: Pushes stop when it expires. Check that pod's log.
   - {alertname: ScalwsCertificateExpiring, eval_time: 7m, exp_alerts: []}
@@ -213,7 +213,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwscaexpiring
+        runbook_url: docs/reference/alerts.md#scalwscaexpiring
         summary: The CA that signs agent certificates was not rotated.
         description: All pushes stop when it expires. Check the leader's log.
   - {alertname: ScalwsCAExpiring, eval_time: 7m, exp_alerts: []}
@@ -230,7 +230,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsproxyerrors
+        runbook_url: docs/reference/alerts.md#scalwsproxyerrors
         summary: Fleet a/b fails 10% of requests with 5xx.
         description: This includes backend errors. The access log names the hosts.
   - {alertname: ScalwsProxyErrors, eval_time: 22m, exp_alerts: []}
@@ -246,7 +246,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, state: expiring}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwshostcertificateexpiring
+        runbook_url: docs/reference/alerts.md#scalwshostcertificateexpiring
         summary: Hosts are served with expiring certificates.
         description: Renew them. `scalwsctl status` names the Secrets.
   - {alertname: ScalwsHostCertificateExpiring, eval_time: 6m, exp_alerts: []}
@@ -262,7 +262,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsrenewalfailing
+        runbook_url: docs/reference/alerts.md#scalwsrenewalfailing
         summary: ACME renewal is failing for 2 host(s).
         description: Their current certificates are served until they expire. Run `scalwsctl status`.
   - {alertname: ScalwsRenewalFailing, eval_time: 62m, exp_alerts: []}
@@ -278,7 +278,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, pod: edge-1}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsendpointsstale
+        runbook_url: docs/reference/alerts.md#scalwsendpointsstale
         summary: Proxy edge-1 of fleet a/b has had no current endpoints for over a minute.
         description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
   - {alertname: ScalwsEndpointsStale, eval_time: 3m, exp_alerts: []}
@@ -297,7 +297,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, route_kind: Ingress, route_namespace: shop, route_name: small}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsrouteerrors
+        runbook_url: docs/reference/alerts.md#scalwsrouteerrors
         summary: Ingress shop/small fails 100% of requests with 5xx.
         description: This includes backend errors. Run `scalwsctl why` on it.
   - {alertname: ScalwsRouteErrors, eval_time: 22m, exp_alerts: []}
@@ -314,7 +314,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, object_kind: Ingress, object_namespace: shop, object_name: web}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsobjectrefused
+        runbook_url: docs/reference/alerts.md#scalwsobjectrefused
         summary: Ingress shop/web is refused.
         description: It is not served. Run `scalwsctl why` on it.
   - {alertname: ScalwsObjectRefused, eval_time: 8m, exp_alerts: []}
@@ -330,7 +330,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: memory}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
+        runbook_url: docs/reference/alerts.md#scalwsproxyoverloaded
         summary: Fleet a/b refuses work (memory).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
@@ -346,7 +346,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: basic_busy}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
+        runbook_url: docs/reference/alerts.md#scalwsproxyoverloaded
         summary: Fleet a/b refuses work (basic_busy).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
@@ -361,7 +361,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: regex_budget}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
+        runbook_url: docs/reference/alerts.md#scalwsproxyoverloaded
         summary: Fleet a/b refuses work (regex_budget).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
@@ -376,7 +376,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, reason: retry_budget}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
+        runbook_url: docs/reference/alerts.md#scalwsproxyoverloaded
         summary: Fleet a/b refuses work (retry_budget).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
@@ -396,12 +396,12 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsfleetdown
+        runbook_url: docs/reference/alerts.md#scalwsfleetdown
         summary: Fleet a/b has routes and no proxy that serves them.
         description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
     - exp_labels: {severity: warning, fleet: a/gateway_web_1}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsfleetdown
+        runbook_url: docs/reference/alerts.md#scalwsfleetdown
         summary: Fleet a/gateway_web_1 has routes and no proxy that serves them.
         description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
   - {alertname: ScalwsFleetDown, eval_time: 6m, exp_alerts: []}
@@ -422,7 +422,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsrequestsfailing
+        runbook_url: docs/reference/alerts.md#scalwsrequestsfailing
         summary: Almost all requests to fleet a/b get 4xx or 5xx.
         description: The most frequent reason code is address. Run `scalwsctl history`.
   - {alertname: ScalwsRequestsFailing, eval_time: 95m, exp_alerts: []}
@@ -447,7 +447,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwstrafficlost
+        runbook_url: docs/reference/alerts.md#scalwstrafficlost
         summary: Requests have stopped reaching fleet a/b.
         description: Its proxies are running. Check DNS, the load balancer and TLS handshakes.
   - {alertname: ScalwsTrafficLost, eval_time: 95m, exp_alerts: []}
@@ -464,7 +464,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsrequestsburnfast
+        runbook_url: docs/reference/alerts.md#scalwsrequestsburnfast
         summary: The proxies of fleet a/b failed over 1.44% of requests in the last hour.
         description: The most frequent reason code is overloaded. Run `scalwsctl status`.
   - {alertname: ScalwsRequestsBurnFast, eval_time: 28m, exp_alerts: []}
@@ -474,7 +474,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsrequestsburnslow
+        runbook_url: docs/reference/alerts.md#scalwsrequestsburnslow
         summary: The proxies of fleet a/b failed over 0.6% of requests in the last six hours.
         description: The most frequent reason code is overloaded. Run `scalwsctl status`.
   - {alertname: ScalwsRequestsBurnSlow, eval_time: 55m, exp_alerts: []}
@@ -497,7 +497,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwschangesburnfast
+        runbook_url: docs/reference/alerts.md#scalwschangesburnfast
         summary: Over 14.4% of the changes to fleet a/b in the last hour were not live within a second.
         description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
   - {alertname: ScalwsChangesBurnFast, eval_time: 28m, exp_alerts: []}
@@ -507,7 +507,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwschangesburnslow
+        runbook_url: docs/reference/alerts.md#scalwschangesburnslow
         summary: Over 6% of the changes to fleet a/b in the last six hours were not live within a second.
         description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
   - {alertname: ScalwsChangesBurnSlow, eval_time: 55m, exp_alerts: []}
@@ -528,7 +528,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b, pod: p}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsproxyrestarted
+        runbook_url: docs/reference/alerts.md#scalwsproxyrestarted
         summary: scalwsd restarted in pod p of fleet a/b, and closed its connections.
         description: It crashed, hung or ran out of memory. Read the log of that pod.
   - {alertname: ScalwsProxyRestarted, eval_time: 20m, exp_alerts: []}
@@ -543,7 +543,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, object_kind: Ingress, object_namespace: shop, object_name: web}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsbackendunavailable
+        runbook_url: docs/reference/alerts.md#scalwsbackendunavailable
         summary: Ingress shop/web has a backend without a ready endpoint.
         description: The Service does not exist, selects no pod, or its pods are not ready. Run `scalwsctl why` on it.
   - {alertname: ScalwsBackendUnavailable, eval_time: 8m, exp_alerts: []}
@@ -558,7 +558,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: info, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsdrainincomplete
+        runbook_url: docs/reference/alerts.md#scalwsdrainincomplete
         summary: A terminating proxy of fleet a/b had connections that outlast its drain.
         description: WebSockets and streams are closed at the timeout. Raise `fleet.drain.timeoutSeconds` if clients do not reconnect.
   - {alertname: ScalwsDrainIncomplete, eval_time: 14m, exp_alerts: []}
@@ -574,7 +574,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, fleet: a/b}
       exp_annotations:
-        runbook_url: docs/guides/alerts.md#scalwsratelimitstoreunavailable
+        runbook_url: docs/reference/alerts.md#scalwsratelimitstoreunavailable
         summary: Fleet a/b counts fleet-wide rate limits per proxy.
         description: Its rate limit store is slow, down or not configured. Read the log of a proxy.
   - {alertname: ScalwsRateLimitStoreUnavailable, eval_time: 28m, exp_alerts: []}

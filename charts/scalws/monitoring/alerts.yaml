@@ -48,7 +48,7 @@ groups:
     labels:
       severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsfleetdown
+      runbook_url: docs/reference/alerts.md#scalwsfleetdown
       summary: Fleet {{ $labels.fleet }} has routes and no proxy that serves them.
       description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
   # A flood of bad requests does not lower the successful ones. ALERTS keeps the alert firing once the outage has become the usual traffic.
@@ -63,7 +63,7 @@ groups:
     labels:
       severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsrequestsfailing
+      runbook_url: docs/reference/alerts.md#scalwsrequestsfailing
       summary: Almost all requests to fleet {{ $labels.fleet }} get 4xx or 5xx.
       description: >-
         {{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet='%s'} > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first | label "reason" }}.{{ else }}The backends send these responses.{{ end }}
@@ -76,7 +76,7 @@ groups:
     labels:
       severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwstrafficlost
+      runbook_url: docs/reference/alerts.md#scalwstrafficlost
       summary: Requests have stopped reaching fleet {{ $labels.fleet }}.
       description: Its proxies are running. Check DNS, the load balancer and TLS handshakes.
   # 14.4 times the budget spends 2% of 30 days in an hour, and 6 times spends 5% in six hours. A few events never fire.
@@ -88,7 +88,7 @@ groups:
     labels:
       severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsrequestsburnfast
+      runbook_url: docs/reference/alerts.md#scalwsrequestsburnfast
       summary: The proxies of fleet {{ $labels.fleet }} failed over 1.44% of requests in the last hour.
       description: >-
         {{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet='%s',reason=~'overloaded|basic_busy|not_live'} > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first | label "reason" }}.{{ else }}None failed in the last two minutes.{{ end }}
@@ -100,7 +100,7 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsrequestsburnslow
+      runbook_url: docs/reference/alerts.md#scalwsrequestsburnslow
       summary: The proxies of fleet {{ $labels.fleet }} failed over 0.6% of requests in the last six hours.
       description: >-
         {{ with printf "topk(1, fleet_reason:scalws_local_responses:rate2m{fleet='%s',reason=~'overloaded|basic_busy|not_live'} > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first | label "reason" }}.{{ else }}None failed in the last two minutes.{{ end }}
@@ -113,7 +113,7 @@ groups:
     labels:
       severity: '{{ if match "/gateway_" $labels.fleet }}warning{{ else }}critical{{ end }}'
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwschangesburnfast
+      runbook_url: docs/reference/alerts.md#scalwschangesburnfast
       summary: Over 14.4% of the changes to fleet {{ $labels.fleet }} in the last hour were not live within a second.
       description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
   - alert: ScalwsChangesBurnSlow
@@ -123,14 +123,14 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwschangesburnslow
+      runbook_url: docs/reference/alerts.md#scalwschangesburnslow
       summary: Over 6% of the changes to fleet {{ $labels.fleet }} in the last six hours were not live within a second.
       description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
   - alert: ScalwsProxyRestarted
     expr: max by (fleet, pod) (changes(scalwsd_process_start_time_seconds[15m])) > 0
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsproxyrestarted
+      runbook_url: docs/reference/alerts.md#scalwsproxyrestarted
       summary: scalwsd restarted in pod {{ $labels.pod }} of fleet {{ $labels.fleet }}, and closed its connections.
       description: It crashed, hung or ran out of memory. Read the log of that pod.
   - alert: ScalwsBackendUnavailable
@@ -138,14 +138,14 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsbackendunavailable
+      runbook_url: docs/reference/alerts.md#scalwsbackendunavailable
       summary: '{{ $labels.object_kind }} {{ $labels.object_namespace }}/{{ $labels.object_name }} has a backend without a ready endpoint.'
       description: The Service does not exist, selects no pod, or its pods are not ready. Run `scalwsctl why` on it.
   - alert: ScalwsDrainIncomplete
     expr: max by (fleet) (max_over_time(scalwsd_connections_undrained[10m])) > 0
     labels: {severity: info}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsdrainincomplete
+      runbook_url: docs/reference/alerts.md#scalwsdrainincomplete
       summary: A terminating proxy of fleet {{ $labels.fleet }} had connections that outlast its drain.
       description: WebSockets and streams are closed at the timeout. Raise `fleet.drain.timeoutSeconds` if clients do not reconnect.
   # Drops the state and controller labels, so that the alert survives a state change or a failover.
@@ -154,7 +154,7 @@ groups:
     for: 30s
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsproxystuck
+      runbook_url: docs/reference/alerts.md#scalwsproxystuck
       summary: Proxy {{ $labels.pod }}{{ with $labels.node }} on node {{ . }}{{ end }} of fleet {{ $labels.fleet }} is not current.
       description: It may serve old routes and endpoints. Run `scalwsctl agents`.
   # A ratio, so that a fleet scaled to zero does not fire.
@@ -163,7 +163,7 @@ groups:
     for: 2m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsfleetstuck
+      runbook_url: docs/reference/alerts.md#scalwsfleetstuck
       summary: No proxy of fleet {{ $labels.fleet }} is applying changes.
       description: They serve their last configuration. Run `scalwsctl agents`.
   - alert: ScalwsNoLeader
@@ -174,7 +174,7 @@ groups:
     for: 2m
     labels: {severity: critical}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsnoleader
+      runbook_url: docs/reference/alerts.md#scalwsnoleader
       summary: No controller is the leader, or the leader is not scraped.
       description: Proxies keep their last configuration and new ones stay unready. Run `scalwsctl check`.
   - alert: ScalwsUpdatesPaused
@@ -182,7 +182,7 @@ groups:
     for: 2m
     labels: {severity: critical}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsupdatespaused
+      runbook_url: docs/reference/alerts.md#scalwsupdatespaused
       summary: The controller detected a mass deletion and paused updates.
       description: If the deletion is intended, run `scalwsctl confirm`.
   - alert: ScalwsDeletionUnconfirmed
@@ -190,7 +190,7 @@ groups:
     for: 2m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsdeletionunconfirmed
+      runbook_url: docs/reference/alerts.md#scalwsdeletionunconfirmed
       summary: A class or CRD that most routes depend on was deleted.
       description: The routes stay until you restore it or run `scalwsctl confirm`.
   - alert: ScalwsRolloutStalled
@@ -198,7 +198,7 @@ groups:
     for: 1m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsrolloutstalled
+      runbook_url: docs/reference/alerts.md#scalwsrolloutstalled
       summary: Fleet {{ $labels.fleet }} does not serve the settings of its ProxyFleet ({{ $labels.reason }}).
       description: Its proxies keep the last good settings. Run `scalwsctl status` for the cause.
   - alert: ScalwsWatchFailing
@@ -206,7 +206,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwswatchfailing
+      runbook_url: docs/reference/alerts.md#scalwswatchfailing
       summary: A controller cannot watch objects of kind {{ $labels.kind }}.
       description: It does not see their changes. Run `scalwsctl check`.
   - alert: ScalwsStatusBehind
@@ -214,7 +214,7 @@ groups:
     for: 30m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsstatusbehind
+      runbook_url: docs/reference/alerts.md#scalwsstatusbehind
       summary: The status and Event write queue has not drained for 30 minutes.
       description: Object status may be stale; traffic is not affected. Run `scalwsctl check`.
   # Four hours. Certificates are valid for 24 h by default and are renewed after 12 h.
@@ -226,7 +226,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwscertificateexpiring
+      runbook_url: docs/reference/alerts.md#scalwscertificateexpiring
       summary: The certificate of {{ or $labels.pod $labels.instance }} was not renewed.
       description: Pushes stop when it expires. Check that pod's log.
   # Two weeks. The CA is valid for a year by default and is rotated after six months.
@@ -235,7 +235,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwscaexpiring
+      runbook_url: docs/reference/alerts.md#scalwscaexpiring
       summary: The CA that signs agent certificates was not rotated.
       description: All pushes stop when it expires. Check the leader's log.
   - alert: ScalwsHostCertificateExpiring
@@ -243,7 +243,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwshostcertificateexpiring
+      runbook_url: docs/reference/alerts.md#scalwshostcertificateexpiring
       summary: Hosts are served with {{ $labels.state }} certificates.
       description: Renew them. `scalwsctl status` names the Secrets.
   # An hour outlasts the first retries and a brief outage of the CA.
@@ -252,7 +252,7 @@ groups:
     for: 1h
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsrenewalfailing
+      runbook_url: docs/reference/alerts.md#scalwsrenewalfailing
       summary: ACME renewal is failing for {{ $value }} host(s).
       description: Their current certificates are served until they expire. Run `scalwsctl status`.
   # Requires one request per second; below that, a single failure dominates the ratio.
@@ -262,7 +262,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsproxyerrors
+      runbook_url: docs/reference/alerts.md#scalwsproxyerrors
       summary: Fleet {{ $labels.fleet }} fails {{ $value | humanizePercentage }} of requests with 5xx.
       description: This includes backend errors. The access log names the hosts.
   # Requires 30 requests in five minutes.
@@ -273,7 +273,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsrouteerrors
+      runbook_url: docs/reference/alerts.md#scalwsrouteerrors
       summary: '{{ $labels.route_kind }} {{ $labels.route_namespace }}/{{ $labels.route_name }} fails {{ $value | humanizePercentage }} of requests with 5xx.'
       description: This includes backend errors. Run `scalwsctl why` on it.
   - alert: ScalwsObjectRefused
@@ -281,14 +281,14 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsobjectrefused
+      runbook_url: docs/reference/alerts.md#scalwsobjectrefused
       summary: '{{ $labels.object_kind }} {{ with $labels.object_namespace }}{{ . }}/{{ end }}{{ $labels.object_name }} is refused.'
       description: It is not served. Run `scalwsctl why` on it.
   - alert: ScalwsEndpointsStale
     expr: max by (fleet, pod) (scalwsd_endpoints_stale_seconds) > 60
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsendpointsstale
+      runbook_url: docs/reference/alerts.md#scalwsendpointsstale
       summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current endpoints for over a minute.
       description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
   # A single burst leaves the window before the alert fires.
@@ -302,7 +302,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
+      runbook_url: docs/reference/alerts.md#scalwsproxyoverloaded
       summary: Fleet {{ $labels.fleet }} refuses work ({{ $labels.reason }}).
       description: Look for a stuck backend or a heavy client, or add proxies.
   - alert: ScalwsRateLimitStoreUnavailable
@@ -312,6 +312,6 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      runbook_url: docs/guides/alerts.md#scalwsratelimitstoreunavailable
+      runbook_url: docs/reference/alerts.md#scalwsratelimitstoreunavailable
       summary: Fleet {{ $labels.fleet }} counts fleet-wide rate limits per proxy.
       description: Its rate limit store is slow, down or not configured. Read the log of a proxy.

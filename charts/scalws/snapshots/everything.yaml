@@ -1532,7 +1532,7 @@ spec:
     - alert: ScalwsFleetDown
       annotations:
         description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
-        runbook_url: docs/guides/alerts.md#scalwsfleetdown
+        runbook_url: docs/reference/alerts.md#scalwsfleetdown
         summary: Fleet {{ $labels.fleet }} has routes and no proxy that serves them.
       expr: max by (fleet) (scalws_controller_proxies_serving) == 0 and max by (fleet)
         (scalws_controller_routes) > 0
@@ -1546,7 +1546,7 @@ spec:
           > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first
           | label "reason" }}.{{ else }}The backends send these responses.{{ end }} Run
           `scalwsctl history`.'
-        runbook_url: docs/guides/alerts.md#scalwsrequestsfailing
+        runbook_url: docs/reference/alerts.md#scalwsrequestsfailing
         summary: Almost all requests to fleet {{ $labels.fleet }} get 4xx or 5xx.
       expr: |-
         fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_requests:rate2m >= 0.05)
@@ -1561,7 +1561,7 @@ spec:
     - alert: ScalwsTrafficLost
       annotations:
         description: Its proxies are running. Check DNS, the load balancer and TLS handshakes.
-        runbook_url: docs/guides/alerts.md#scalwstrafficlost
+        runbook_url: docs/reference/alerts.md#scalwstrafficlost
         summary: Requests have stopped reaching fleet {{ $labels.fleet }}.
       expr: |-
         fleet:scalws_requests:rate2m < 0.05
@@ -1576,7 +1576,7 @@ spec:
           > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first
           | label "reason" }}.{{ else }}None failed in the last two minutes.{{ end }}
           Run `scalwsctl status`.'
-        runbook_url: docs/guides/alerts.md#scalwsrequestsburnfast
+        runbook_url: docs/reference/alerts.md#scalwsrequestsburnfast
         summary: The proxies of fleet {{ $labels.fleet }} failed over 1.44% of requests
           in the last hour.
       expr: |-
@@ -1592,7 +1592,7 @@ spec:
           > 0)" $labels.fleet | query }}The most frequent reason code is {{ . | first
           | label "reason" }}.{{ else }}None failed in the last two minutes.{{ end }}
           Run `scalwsctl status`.'
-        runbook_url: docs/guides/alerts.md#scalwsrequestsburnslow
+        runbook_url: docs/reference/alerts.md#scalwsrequestsburnslow
         summary: The proxies of fleet {{ $labels.fleet }} failed over 0.6% of requests
           in the last six hours.
       expr: |-
@@ -1604,7 +1604,7 @@ spec:
     - alert: ScalwsChangesBurnFast
       annotations:
         description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
-        runbook_url: docs/guides/alerts.md#scalwschangesburnfast
+        runbook_url: docs/reference/alerts.md#scalwschangesburnfast
         summary: Over 14.4% of the changes to fleet {{ $labels.fleet }} in the last hour
           were not live within a second.
       expr: |-
@@ -1617,7 +1617,7 @@ spec:
     - alert: ScalwsChangesBurnSlow
       annotations:
         description: A proxy is stuck, or the leader is short of CPU. Run `scalwsctl agents`.
-        runbook_url: docs/guides/alerts.md#scalwschangesburnslow
+        runbook_url: docs/reference/alerts.md#scalwschangesburnslow
         summary: Over 6% of the changes to fleet {{ $labels.fleet }} in the last six hours
           were not live within a second.
       expr: |-
@@ -1629,7 +1629,7 @@ spec:
     - alert: ScalwsProxyRestarted
       annotations:
         description: It crashed, hung or ran out of memory. Read the log of that pod.
-        runbook_url: docs/guides/alerts.md#scalwsproxyrestarted
+        runbook_url: docs/reference/alerts.md#scalwsproxyrestarted
         summary: scalwsd restarted in pod {{ $labels.pod }} of fleet {{ $labels.fleet
           }}, and closed its connections.
       expr: max by (fleet, pod) (changes(scalwsd_process_start_time_seconds[15m])) > 0
@@ -1639,7 +1639,7 @@ spec:
       annotations:
         description: The Service does not exist, selects no pod, or its pods are not ready.
           Run `scalwsctl why` on it.
-        runbook_url: docs/guides/alerts.md#scalwsbackendunavailable
+        runbook_url: docs/reference/alerts.md#scalwsbackendunavailable
         summary: '{{ $labels.object_kind }} {{ $labels.object_namespace }}/{{ $labels.object_name
           }} has a backend without a ready endpoint.'
       expr: max by (object_kind, object_namespace, object_name) (scalws_controller_object_without_backend)
@@ -1651,7 +1651,7 @@ spec:
       annotations:
         description: WebSockets and streams are closed at the timeout. Raise `fleet.drain.timeoutSeconds`
           if clients do not reconnect.
-        runbook_url: docs/guides/alerts.md#scalwsdrainincomplete
+        runbook_url: docs/reference/alerts.md#scalwsdrainincomplete
         summary: A terminating proxy of fleet {{ $labels.fleet }} had connections that
           outlast its drain.
       expr: max by (fleet) (max_over_time(scalwsd_connections_undrained[10m])) > 0
@@ -1660,7 +1660,7 @@ spec:
     - alert: ScalwsProxyStuck
       annotations:
         description: It may serve old routes and endpoints. Run `scalwsctl agents`.
-        runbook_url: docs/guides/alerts.md#scalwsproxystuck
+        runbook_url: docs/reference/alerts.md#scalwsproxystuck
         summary: Proxy {{ $labels.pod }}{{ with $labels.node }} on node {{ . }}{{ end
           }} of fleet {{ $labels.fleet }} is not current.
       expr: max by (fleet, pod, node) (label_replace(scalws_controller_agent_stuck, "pod",
@@ -1671,7 +1671,7 @@ spec:
     - alert: ScalwsFleetStuck
       annotations:
         description: They serve their last configuration. Run `scalwsctl agents`.
-        runbook_url: docs/guides/alerts.md#scalwsfleetstuck
+        runbook_url: docs/reference/alerts.md#scalwsfleetstuck
         summary: No proxy of fleet {{ $labels.fleet }} is applying changes.
       expr: sum by (fleet) (scalws_controller_agents{state=~"current|not_live"}) / sum
         by (fleet) (scalws_controller_agents) == 0
@@ -1682,7 +1682,7 @@ spec:
       annotations:
         description: Proxies keep their last configuration and new ones stay unready.
           Run `scalwsctl check`.
-        runbook_url: docs/guides/alerts.md#scalwsnoleader
+        runbook_url: docs/reference/alerts.md#scalwsnoleader
         summary: No controller is the leader, or the leader is not scraped.
       expr: (sum by (namespace) (scalws_controller_leader) or 0 * sum by (namespace) (max_over_time(scalws_controller_leader[1h]))
         or absent(sum(max_over_time(scalws_controller_leader[1h]))) - 1) == 0
@@ -1692,7 +1692,7 @@ spec:
     - alert: ScalwsUpdatesPaused
       annotations:
         description: If the deletion is intended, run `scalwsctl confirm`.
-        runbook_url: docs/guides/alerts.md#scalwsupdatespaused
+        runbook_url: docs/reference/alerts.md#scalwsupdatespaused
         summary: The controller detected a mass deletion and paused updates.
       expr: max(scalws_controller_updates_paused and scalws_controller_leader == 1) >
         0
@@ -1702,7 +1702,7 @@ spec:
     - alert: ScalwsDeletionUnconfirmed
       annotations:
         description: The routes stay until you restore it or run `scalwsctl confirm`.
-        runbook_url: docs/guides/alerts.md#scalwsdeletionunconfirmed
+        runbook_url: docs/reference/alerts.md#scalwsdeletionunconfirmed
         summary: A class or CRD that most routes depend on was deleted.
       expr: max(scalws_controller_deletions_unconfirmed and scalws_controller_leader ==
         1) > 0
@@ -1713,7 +1713,7 @@ spec:
       annotations:
         description: Its proxies keep the last good settings. Run `scalwsctl status` for
           the cause.
-        runbook_url: docs/guides/alerts.md#scalwsrolloutstalled
+        runbook_url: docs/reference/alerts.md#scalwsrolloutstalled
         summary: Fleet {{ $labels.fleet }} does not serve the settings of its ProxyFleet
           ({{ $labels.reason }}).
       expr: max by (fleet, reason) (scalws_controller_rollout_stalled and ignoring (fleet,
@@ -1724,7 +1724,7 @@ spec:
     - alert: ScalwsWatchFailing
       annotations:
         description: It does not see their changes. Run `scalwsctl check`.
-        runbook_url: docs/guides/alerts.md#scalwswatchfailing
+        runbook_url: docs/reference/alerts.md#scalwswatchfailing
         summary: A controller cannot watch objects of kind {{ $labels.kind }}.
       expr: max by (kind) (scalws_controller_watches{state=~"waiting|listing"}) > 0
       for: 5m
@@ -1734,7 +1734,7 @@ spec:
       annotations:
         description: Object status may be stale; traffic is not affected. Run `scalwsctl
           check`.
-        runbook_url: docs/guides/alerts.md#scalwsstatusbehind
+        runbook_url: docs/reference/alerts.md#scalwsstatusbehind
         summary: The status and Event write queue has not drained for 30 minutes.
       expr: max(scalws_controller_status_queue_depth) > 0
       for: 30m
@@ -1743,7 +1743,7 @@ spec:
     - alert: ScalwsCertificateExpiring
       annotations:
         description: Pushes stop when it expires. Check that pod's log.
-        runbook_url: docs/guides/alerts.md#scalwscertificateexpiring
+        runbook_url: docs/reference/alerts.md#scalwscertificateexpiring
         summary: The certificate of {{ or $labels.pod $labels.instance }} was not renewed.
       expr: |-
         min by (namespace, pod, instance) (
@@ -1755,7 +1755,7 @@ spec:
     - alert: ScalwsCAExpiring
       annotations:
         description: All pushes stop when it expires. Check the leader's log.
-        runbook_url: docs/guides/alerts.md#scalwscaexpiring
+        runbook_url: docs/reference/alerts.md#scalwscaexpiring
         summary: The CA that signs agent certificates was not rotated.
       expr: min(scalws_controller_ca_expiration_timestamp_seconds > 0) - time() < 1209600
       for: 5m
@@ -1764,7 +1764,7 @@ spec:
     - alert: ScalwsHostCertificateExpiring
       annotations:
         description: Renew them. `scalwsctl status` names the Secrets.
-        runbook_url: docs/guides/alerts.md#scalwshostcertificateexpiring
+        runbook_url: docs/reference/alerts.md#scalwshostcertificateexpiring
         summary: Hosts are served with {{ $labels.state }} certificates.
       expr: max by (state) (scalws_controller_tls_certificates{state!="valid"}) > 0
       for: 5m
@@ -1774,7 +1774,7 @@ spec:
       annotations:
         description: Their current certificates are served until they expire. Run `scalwsctl
           status`.
-        runbook_url: docs/guides/alerts.md#scalwsrenewalfailing
+        runbook_url: docs/reference/alerts.md#scalwsrenewalfailing
         summary: ACME renewal is failing for {{ $value }} host(s).
       expr: max(scalws_controller_acme_failing_renewals) > 0
       for: 1h
@@ -1783,7 +1783,7 @@ spec:
     - alert: ScalwsRouteErrors
       annotations:
         description: This includes backend errors. Run `scalwsctl why` on it.
-        runbook_url: docs/guides/alerts.md#scalwsrouteerrors
+        runbook_url: docs/reference/alerts.md#scalwsrouteerrors
         summary: '{{ $labels.route_kind }} {{ $labels.route_namespace }}/{{ $labels.route_name
           }} fails {{ $value | humanizePercentage }} of requests with 5xx.'
       expr: |-
@@ -1795,7 +1795,7 @@ spec:
     - alert: ScalwsObjectRefused
       annotations:
         description: It is not served. Run `scalwsctl why` on it.
-        runbook_url: docs/guides/alerts.md#scalwsobjectrefused
+        runbook_url: docs/reference/alerts.md#scalwsobjectrefused
         summary: '{{ $labels.object_kind }} {{ with $labels.object_namespace }}{{ . }}/{{
           end }}{{ $labels.object_name }} is refused.'
       expr: max by (object_kind, object_namespace, object_name) (scalws_controller_object_refused)
@@ -1807,7 +1807,7 @@ spec:
       annotations:
         description: It forwards to cluster IPs, without session affinity. Run `scalwsctl
           check`.
-        runbook_url: docs/guides/alerts.md#scalwsendpointsstale
+        runbook_url: docs/reference/alerts.md#scalwsendpointsstale
         summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current
           endpoints for over a minute.
       expr: max by (fleet, pod) (scalwsd_endpoints_stale_seconds) > 60
@@ -1816,7 +1816,7 @@ spec:
     - alert: ScalwsProxyOverloaded
       annotations:
         description: Look for a stuck backend or a heavy client, or add proxies.
-        runbook_url: docs/guides/alerts.md#scalwsproxyoverloaded
+        runbook_url: docs/reference/alerts.md#scalwsproxyoverloaded
         summary: Fleet {{ $labels.fleet }} refuses work ({{ $labels.reason }}).
       expr: |-
         sum by (fleet, reason) (
@@ -1831,7 +1831,7 @@ spec:
       annotations:
         description: Its rate limit store is slow, down or not configured. Read the log
           of a proxy.
-        runbook_url: docs/guides/alerts.md#scalwsratelimitstoreunavailable
+        runbook_url: docs/reference/alerts.md#scalwsratelimitstoreunavailable
         summary: Fleet {{ $labels.fleet }} counts fleet-wide rate limits per proxy.
       expr: |-
         sum by (fleet) (rate(scalwsd_rate_limit_store_fallbacks_total[5m]))

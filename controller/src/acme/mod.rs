@@ -1,4 +1,4 @@
-//! Orders and renews certificates with ACME HTTP-01, only on the leader (ADR 0081).
+//! Orders and renews certificates with ACME HTTP-01, only on the leader (ADR 0009).
 //!
 //! Translation says which hosts need one. Each host has a `record` in the `store`, which translation reads back as a
 //! Secret: that is how challenges and certificates reach the proxies, and how a new leader resumes an order.

@@ -1,4 +1,4 @@
-//! Serves the tenant API over TLS: authenticates each request and bounds what one namespace can cost (ADR 0108).
+//! Serves the tenant API over TLS: authenticates each request and bounds what one namespace can cost (ADR 0011).
 
 use std::collections::HashMap;
 use std::convert::Infallible;

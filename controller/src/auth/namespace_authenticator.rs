@@ -1,4 +1,4 @@
-//! Maps a ServiceAccount token for the tenant API to its namespace (ADR 0108).
+//! Maps a ServiceAccount token for the tenant API to its namespace (ADR 0011).
 //!
 //! RBAC decides who can get such a token: the `edit` role allows it. The audience makes it useless anywhere else.
 

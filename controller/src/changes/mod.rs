@@ -1,4 +1,4 @@
-//! Describes what a change does to the configuration, for `scalwsctl history` and `scalwsctl diff` (ADR 0107).
+//! Describes what a change does to the configuration, for `scalwsctl history` and `scalwsctl diff` (ADR 0011).
 //!
 //! `summary` compares two configurations, with the help of `routes`. `recorder` applies it to each publication, and
 //! `preview` to a translation that is never published.

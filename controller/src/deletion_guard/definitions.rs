@@ -1,4 +1,4 @@
-//! Keeps a deleted class, or the objects of a deleted CRD, in effect until an operator confirms (ADR 0106).
+//! Keeps a deleted class, or the objects of a deleted CRD, in effect until an operator confirms (ADR 0005).
 //!
 //! Only a cluster's administrators can delete either, so no tenant can cause this. Other changes are not affected.
 

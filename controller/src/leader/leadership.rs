@@ -1,7 +1,7 @@
 //! Turns election results into the role that sessions act on.
 //!
 //! Followers watch and translate like the leader but serve no agents. A new leader first verifies its cache against the
-//! API server, so that it never rolls back what the previous leader pushed (protocol, rule 11).
+//! API server, so that it never rolls back what the previous leader pushed.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Stores the owner table in `--claims-configmap`, for the next leader (ADR 0101).
+//! Stores the owner table in `--claims-configmap`, for the next leader (ADR 0015).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Divides the changes from a cluster into steps, so that the namespaces share the translation time (ADR 0098).
+//! Divides the changes from a cluster into steps, so that the namespaces share the translation time (ADR 0016).
 //!
 //! This is start-time fair queuing: the queues that have used the least time go first, and the time of a step is
 //! charged afterwards. It does no I/O and reads no clock.

@@ -1,4 +1,4 @@
-//! Tries a change to a fleet's settings on a few proxies before the others get it (ADR 0105).
+//! Tries a change to a fleet's settings on a few proxies before the others get it (ADR 0008).
 //!
 //! Translation sees a ProxyFleet with its last good `settings`, except during a `trial`, for which the load gate sends
 //! the configuration to the canaries only. `comparison` then decides from their traffic.

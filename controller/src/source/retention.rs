@@ -1,4 +1,4 @@
-//! Bounds the data of Secrets and ConfigMaps that the controller holds (ADR 0098).
+//! Bounds the data of Secrets and ConfigMaps that the controller holds (ADR 0016).
 //!
 //! A source passes each object through [`Retention::filter`], which drops its data if its namespace has no room. After
 //! each translation, [`Retention::review`] finds the objects that must be read again because their use has changed.

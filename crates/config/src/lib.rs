@@ -7,15 +7,15 @@
 //! - `matching`, `body`, `envelope`: the parts of a resource.
 //! - `validate`, `credentials`: the checks that both sides run.
 //! - `standalone`: `scalws.yaml`, for a proxy without an agent.
-//! - `docs`: the generated reference and JSON Schema.
+//! - `schema`: the JSON Schema of these types.
 
 mod body;
 mod credentials;
-mod docs;
 mod envelope;
 pub mod limits;
 mod matching;
 mod name;
+mod schema;
 mod standalone;
 mod syntax;
 mod validate;
@@ -53,7 +53,6 @@ pub use body::template::{CertificateField, Piece, Template, UrlTemplate};
 pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle};
 pub use credentials::password;
 pub use credentials::private_key::{RSA_BITS, bit_length, load_private_key};
-pub use docs::{reference_markdown, schema_json};
 pub use envelope::{Claims, Disabled, Envelope, EnvelopeError, Resource};
 pub use limits::SCHEMA_VERSION;
 pub use matching::{HeaderMatch, Match, Method, OrderKey, OrderParts, PathMatch, QueryMatch, ValueMatch};
@@ -63,6 +62,7 @@ pub use name::{
     CertificateName, ChallengeName, FragmentName, HostName, Kind, ListenerName, MemberSetName, Name, NameError,
     ObjectRef, PolicyName, PoolName, Transport,
 };
+pub use schema::schema_json;
 pub use standalone::convert::{Standalone, StandaloneFiles};
 pub use standalone::{
     FileCertificate, FileDns, FileForward, FileHost, FileListener, FilePath, FilePool, FileRoute, FileShare,

@@ -1,4 +1,4 @@
-//! Exports spans to an OpenTelemetry collector, as the standard `OTEL_*` environment variables specify (ADR 0084).
+//! Exports spans to an OpenTelemetry collector, as the standard `OTEL_*` environment variables specify (ADR 0012).
 //!
 //! - [`Settings`] reads the variables, and [`Sampler`] decides which traces are recorded.
 //! - [`Exporter`] sends a batch over gRPC or HTTP. `tls` loads its certificates.

@@ -1,4 +1,4 @@
-//! Keeps the keys with which the proxies of a fleet encrypt TLS session tickets (ADR 0111).
+//! Keeps the keys with which the proxies of a fleet encrypt TLS session tickets (ADR 0029).
 //!
 //! A key lives for three hours: it is distributed in the first, encrypts in the second and only decrypts in the third.
 //! Leader, agents and proxies apply the same rules, each on its own monotonic clock in milliseconds. Keys exist only

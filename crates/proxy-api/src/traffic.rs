@@ -1,4 +1,4 @@
-//! Defines the sample of a proxy's traffic with which a staged rollout compares proxies (ADR 0105).
+//! Defines the sample of a proxy's traffic with which a staged rollout compares proxies (ADR 0008).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Remembers the working certificates of the Secrets that were overwritten with an invalid value (ADR 0106).
+//! Remembers the working certificates of the Secrets that were overwritten with an invalid value (ADR 0014).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The owner table says which namespace holds each host. It is an input and an output of translation (ADR 0101).
+//! The owner table says which namespace holds each host. It is an input and an output of translation (ADR 0015).
 
 use std::collections::{BTreeMap, BTreeSet};
 

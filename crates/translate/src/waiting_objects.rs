@@ -1,4 +1,4 @@
-//! The cluster state records the objects that wait for room in a full fleet (ADR 0098).
+//! The cluster state records the objects that wait for room in a full fleet (ADR 0016).
 
 use crate::collections::{SmallMap, Table};
 use crate::fleet_name::BudgetScope;

@@ -1,4 +1,4 @@
-//! Estimates how much work an object is to translate, so that the controller can limit the size of a step (ADR 0098).
+//! Estimates how much work an object is to translate, so that the controller can limit the size of a step (ADR 0016).
 
 use crate::cluster::ClusterState;
 use crate::gateway::route;

@@ -216,17 +216,15 @@ impl ControlPlane {
     /// Builds the Containerfile with the test build and loads the images on every node. They are tagged with the
     /// chart's `appVersion` and with `extra_tags`.
     pub fn images(&self, extra_tags: &[&str]) -> Result<()> {
-        let mut make = prerequisites::xtask(&["cluster", "images"])?;
-        make.arg("--state").arg(self.state.path()).args(extra_tags.iter().flat_map(|tag| ["--tag", tag]));
-        let output = make.output()?;
-        ensure!(output.status.success(), "failed to build the images: {}", describe(&output));
-        Ok(())
+        self.images_from(&program("scalwsd")?.with_file_name(""), extra_tags)
     }
 
-    /// Loads image archives on every node.
-    pub fn load_archives(&self, archives: &[PathBuf]) -> Result<()> {
-        let output = script("load.sh", &self.programs, self.state.path()).args(archives).output()?;
-        ensure!(output.status.success(), "failed to load {archives:?}: {}", describe(&output));
+    /// Like [`ControlPlane::images`], with the programs in the directory `binaries`.
+    pub fn images_from(&self, binaries: &Path, extra_tags: &[&str]) -> Result<()> {
+        let mut make = Command::new(prerequisites::xtask()?);
+        make.args(["cluster", "images", "--binaries"]).arg(binaries).arg("--state").arg(self.state.path());
+        let output = make.args(extra_tags.iter().flat_map(|tag| ["--tag", tag])).output()?;
+        ensure!(output.status.success(), "failed to build the images: {}", describe(&output));
         Ok(())
     }
 

@@ -1,11 +1,9 @@
 //! These checks find the cluster's binaries and detect whether this machine can run them.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::Context as _;
-
-use crate::process::program;
 
 /// The tools that the cluster scripts call.
 const TOOLS: [&str; 6] = ["curl", "ip", "nsenter", "openssl", "setsid", "unshare"];
@@ -85,11 +83,9 @@ pub fn helm(arguments: &[&str]) -> anyhow::Result<Result<String, String>> {
     Ok(if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) })
 }
 
-/// Returns an `xtask` command that packages the binaries under test. It bypasses Cargo, which could rebuild them.
-pub fn xtask(arguments: &[&str]) -> anyhow::Result<Command> {
+/// Returns the path of `xtask`. Running it through Cargo could rebuild the binaries under test.
+pub fn xtask() -> anyhow::Result<PathBuf> {
     let this = std::env::current_exe()?;
     let xtask = this.ancestors().map(|dir| dir.join("debug/xtask")).find(|path| path.is_file());
-    let mut command = Command::new(xtask.context("xtask is not built; run the tests with `cargo xtask test`")?);
-    command.args(arguments).arg("--binaries").arg(program("scalwsd")?.with_file_name("")).stdin(Stdio::null());
-    Ok(command)
+    xtask.context("xtask is not built; run the tests with `cargo xtask test`")
 }

@@ -10,6 +10,7 @@ mod enrollment;
 mod failover;
 mod fleets;
 mod gateway_api;
+mod guides;
 mod in_cluster;
 mod ingress;
 mod monitoring;

@@ -1,4 +1,5 @@
-//! This build must read the messages and volumes that earlier releases recorded in `e2e/fixtures`.
+//! This build must read the messages, volumes and owner tables that earlier releases recorded in `e2e/fixtures`, and
+//! still have their CRD fields, chart values and metrics. See `docs/reference/compatibility.md`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -23,8 +24,9 @@ use push::fleet::{Fleet, FleetChange, Item};
 use push::server_session::{self, Agent, Event, Role, ServerSession};
 use push::{Secret, Version};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use testkit::until;
+use translate::{Change, Engine, Object, OwnerTable, Settings};
 
 const WHAT_TO_DO: &str = "The format changed in a way that breaks a release which is out. Keep reading what it wrote: make the new form an \
     addition (a new field number, a new kind of record, a higher schema version only where the new thing is used). When the old form is \
@@ -234,7 +236,7 @@ fn controller(now: u64) -> ServerSession {
 /// The recorded scenario: a full push, deltas in both lanes, and removals.
 fn story() -> Vec<Publication> {
     // Long enough for a delta to be smaller than the body.
-    let body = |n: u32| serde_json::json!({ "n": n, "text": "words ".repeat(50) });
+    let body = |n: u32| json!({ "n": n, "text": "words ".repeat(50) });
     let put = |name: &str, n: u32| ("fragment".to_owned(), name.to_owned(), body(n), Vec::new());
     let secret = "not a secret: written down in a fixture".to_owned();
     let set =
@@ -511,5 +513,105 @@ fn fields_that_a_later_release_adds_are_skipped_in_every_message() -> Result<()>
     }
     eprintln!("{messages} messages with later fields, {hellos} of them Hello");
     ensure!(messages > 10 && hellos > 0, "only {messages} messages were checked");
+    Ok(())
+}
+
+/// Returns the path and content of the file `name` in each release that has it, after recording it if that is asked for.
+fn recorded(name: &str, current: &str) -> Result<Vec<(PathBuf, String)>> {
+    if let Ok(version) = std::env::var(RECORD) {
+        fs::create_dir_all(fixtures().join(&version))?;
+        fs::write(fixtures().join(version).join(name), current)?;
+    }
+    let paths = releases()?.into_iter().map(|release| release.join(name)).filter(|path| path.exists());
+    let files = paths.map(|path| Ok((path.clone(), fs::read_to_string(path)?))).collect::<Result<Vec<_>>>()?;
+    ensure!(!files.is_empty(), "no release has {name}");
+    Ok(files)
+}
+
+/// Returns an engine that starts with `table`, and then sees one Ingress for the same host in each of `namespaces`. The
+/// first is the oldest.
+fn claims(table: &OwnerTable, namespaces: &[&str]) -> Result<Engine> {
+    let mut engine = Engine::new(Settings::local(80, 443));
+    engine.restore_owner_table(table);
+    let mut changes = Vec::new();
+    for (namespace, year) in namespaces.iter().zip(2020..) {
+        let mut object: Value = serde_saphyr::from_str(&ingress(namespace, "web", "shop.example.com", "web", 80))?;
+        object["metadata"]["creationTimestamp"] = json!(format!("{year}-01-01T00:00:00Z"));
+        changes.push(Change::Put(Object::from_value(object)?.into()));
+    }
+    engine.apply(changes);
+    Ok(engine)
+}
+
+#[test]
+fn the_owner_table_of_an_earlier_release_still_keeps_a_host_from_an_older_claim() -> Result<()> {
+    let owner = |table: &OwnerTable| anyhow::Ok(claims(table, &["other", "shop"])?.hosts().remove(0).owner);
+    ensure!(owner(&OwnerTable::default())?.as_deref() == Ok("other"), "without a table, the oldest claim must win");
+    let (table, _) = claims(&OwnerTable::default(), &["shop"])?.cluster().owner_table().encode(usize::MAX);
+    for (path, text) in recorded("owner-table.hex", &(hex(&table) + "\n"))? {
+        let owner = owner(&OwnerTable::decode(&bytes(text.trim())?))?;
+        ensure!(owner.as_deref() == Ok("shop"), "{}: the owner is {owner:?}. {WHAT_TO_DO}", path.display());
+    }
+    Ok(())
+}
+
+/// Adds a line with the type of each field of a JSON Schema, and one for each value of an enumeration.
+fn add_fields(root: &Value, schema: &Value, path: &str, lines: &mut BTreeSet<String>) {
+    let reference = schema["$ref"].as_str().and_then(|reference| root.pointer(reference.strip_prefix('#')?));
+    let alternatives = ["allOf", "anyOf", "oneOf"].iter().filter_map(|key| schema[key].as_array()).flatten();
+    for other in alternatives.chain(reference) {
+        add_fields(root, other, path, lines);
+    }
+    let types = schema["type"].as_array().map_or(std::slice::from_ref(&schema["type"]), Vec::as_slice);
+    let leaves = types.iter().filter_map(Value::as_str).filter(|name| !["object", "array"].contains(name));
+    lines.extend(leaves.map(|name| format!("{path} {name}")));
+    lines.extend(schema["enum"].as_array().into_iter().flatten().map(|value| format!("{path} = {value}")));
+    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        let before = lines.len();
+        add_fields(root, field, &format!("{path}.{name}"), lines);
+        if lines.len() == before {
+            lines.insert(format!("{path}.{name} any"));
+        }
+    }
+    for (key, suffix) in [("items", "[]"), ("additionalProperties", ".*")] {
+        if schema[key].is_object() {
+            add_fields(root, &schema[key], &format!("{path}{suffix}"), lines);
+        }
+    }
+}
+
+/// Returns the names that users write down, one per line. The CRDs and the metrics reference are generated.
+fn names() -> Result<BTreeSet<String>> {
+    let read = |path: &str| fs::read_to_string(fixtures().join("../..").join(path));
+    let mut lines = BTreeSet::new();
+    let values: Value = serde_json::from_str(&read("charts/scalws/values.schema.json")?)?;
+    add_fields(&values, &values, "values", &mut lines);
+    for crd in serde_saphyr::from_multiple::<Value>(&read("charts/scalws-crds/templates/proxyfleets.yaml")?)? {
+        for version in crd["spec"]["versions"].as_array().into_iter().flatten() {
+            let path = format!("{}/{}", crd["spec"]["names"]["kind"], version["name"]).replace('"', "");
+            add_fields(&crd, &version["schema"]["openAPIV3Schema"], &path, &mut lines);
+        }
+    }
+    for row in read("docs/reference/metrics.md")?.lines().filter(|line| line.starts_with("| `scalws")) {
+        let row = row.replace('`', "");
+        let cells: Vec<_> = row.split('|').map(str::trim).collect();
+        let [_, name, kind, labels, ..] = cells[..] else { bail!("a metric has no type and labels: {row}") };
+        lines.insert(format!("{name} {kind}"));
+        lines.extend(labels.split(", ").filter(|label| !label.is_empty()).map(|label| format!("{name}{{{label}}}")));
+    }
+    Ok(lines)
+}
+
+#[test]
+fn the_crd_fields_chart_values_and_metrics_of_earlier_releases_still_exist() -> Result<()> {
+    let names = names()?;
+    for (path, text) in recorded("names.txt", &String::from_iter(names.iter().map(|name| format!("{name}\n"))))? {
+        let missing: Vec<_> = text.lines().filter(|line| !names.contains(*line)).collect();
+        ensure!(
+            missing.is_empty(),
+            "{}: these were removed or changed: {missing:#?}\nKeep them, or follow docs/reference/compatibility.md",
+            path.display()
+        );
+    }
     Ok(())
 }

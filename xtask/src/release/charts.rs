@@ -1,9 +1,9 @@
 //! Packages the Helm charts and renders them as plain manifests.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::files;
 use crate::command::{self, program_at_root};
@@ -15,13 +15,6 @@ const NAMESPACE: &str = "scalws-system";
 const KUBERNETES: &str = "--kube-version=1.31.0";
 /// The default of `image.registry` in values.yaml.
 const DEFAULT_REGISTRY: &str = "\n  registry: localhost\n";
-
-/// Returns the Helm on `PATH`, or else that of the test cluster.
-pub(super) fn find_helm() -> Result<PathBuf> {
-    let candidates = ["helm".into(), repository::target().join("cluster/current/bin/helm")];
-    let found = candidates.into_iter().find(|helm| command::works(helm, &["version"]));
-    found.context("Helm is missing; install it from https://helm.sh, or run `cargo xtask cluster build`")
-}
 
 /// Writes both charts, `crds.yaml` and `install.yaml` to `output`, with `registry` as the default for the images.
 pub(super) fn package(helm: &Path, registry: &str, scratch: &Path, output: &Path) -> Result<()> {

@@ -5,6 +5,7 @@ mod context;
 mod crates;
 mod files;
 pub(crate) mod images;
+pub(crate) mod publish;
 mod sbom;
 mod system;
 
@@ -18,19 +19,23 @@ use clap::Args;
 use self::images::{Builder, IMAGES};
 use crate::command::{self, program_at_root};
 use crate::version::{self, VERSION};
-use crate::{binaries, repository};
+use crate::{binaries, repository, tools};
 
 /// The prefix of the environment variables that test hooks read.
 const TEST_HOOK: &str = "SCALWS_TEST_";
+const CHECKSUMS: &str = "SHA256SUMS";
+const NOTES: &str = "RELEASE-NOTES.md";
+/// Each shell, and the file name under which it looks for the completions of `scalwsctl`.
+const COMPLETIONS: [(&str, &str); 3] = [("bash", "scalwsctl.bash"), ("zsh", "_scalwsctl"), ("fish", "scalwsctl.fish")];
 
 #[derive(Args)]
 #[command(after_help = "Examples:
   cargo xtask release --registry registry.example.com/scalws
   cargo xtask release --dev           from the debug build, to try the packaging
 
-Writes three OCI archives, both charts, crds.yaml, install.yaml, a scalwsctl archive, a CycloneDX SBOM, the release
-notes and SHA256SUMS, for this machine's architecture. Nothing is pushed. Needs Debian 12, Ubuntu 22.04 or later, with
-buildah, binutils, ca-certificates and Helm.
+Writes three OCI archives, both charts, crds.yaml, install.yaml, a scalwsctl archive with shell completions, a
+CycloneDX SBOM, the release notes and SHA256SUMS, for this machine's architecture. `cargo xtask publish` then pushes and
+signs them. Needs Debian 12, Ubuntu 22.04 or later, with buildah, binutils, ca-certificates, and Helm or micromamba.
 
 Exit codes: 0 done, 1 failed or a prerequisite is missing, 2 invalid arguments.")]
 pub(crate) struct Options {
@@ -54,9 +59,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if let Some((file, fix)) = version::mismatches()?.first() {
         bail!("{file}: {fix}");
     }
+    if std::env::var("GITHUB_REF_TYPE").is_ok_and(|kind| kind == "tag") {
+        let tag = std::env::var("GITHUB_REF_NAME")?;
+        ensure!(tag == format!("v{VERSION}"), "the tag is {tag}, but Cargo.toml has the version {VERSION}");
+    }
     images::require_tools()?;
-    let helm = charts::find_helm()?;
-    let output = empty_output(options.output.as_deref())?;
+    let helm = tools::HELM.find()?;
+    let output = empty_output(options.output.as_deref(), "release-artifacts")?;
 
     let profile = if options.dev { binaries::Profile::Dev } else { binaries::Profile::Dist };
     let binaries = options.binaries.clone().map_or_else(|| binaries::build(profile), Ok)?;
@@ -82,11 +91,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let from = builder.context().join(file);
         files::copy(&from, &scratch.join(&cli).join(from.file_name().unwrap_or_default()))?;
     }
+    for (shell, file) in COMPLETIONS {
+        let script = command::output(program_at_root(builder.context().join("bin/scalwsctl"), ["completion", shell]))?;
+        files::write(&scratch.join(&cli).join("completions").join(file), &script)?;
+    }
     files::tar(&scratch, &[&cli], builder.commit.time, &output.join(format!("{cli}.tar.gz")))?;
 
     let sbom = sbom::document(&builder.contents, &builder.commit.revision(), &options.registry, &digests);
     fs::write(output.join(format!("scalws-{platform}.cdx.json")), format!("{sbom:#}\n"))?;
-    fs::write(output.join("RELEASE-NOTES.md"), version::release_notes()?)?;
+    fs::write(output.join(NOTES), version::release_notes()?)?;
     write_checksums(&output)?;
     for file in files::list(&output)? {
         eprintln!(
@@ -106,9 +119,9 @@ fn parse_registry(text: &str) -> Result<String, &'static str> {
     is_valid.then(|| text.to_owned()).ok_or("expected HOST[:PORT][/PATH] in lower case, such as ghcr.io/example")
 }
 
-/// Returns the absolute path of an empty output directory. Only the default one is ever deleted.
-fn empty_output(chosen: Option<&Path>) -> Result<PathBuf> {
-    let Some(chosen) = chosen else { return files::recreate(repository::target().join("release-artifacts")) };
+/// Returns the absolute path of an empty output directory. Only `target/DEFAULT` is ever deleted.
+fn empty_output(chosen: Option<&Path>, default: &str) -> Result<PathBuf> {
+    let Some(chosen) = chosen else { return files::recreate(repository::target().join(default)) };
     fs::create_dir_all(chosen).with_context(|| format!("failed to create {}", chosen.display()))?;
     ensure!(files::list(chosen)?.is_empty(), "--output {} is not empty; choose a new directory", chosen.display());
     Ok(chosen.canonicalize()?)
@@ -133,7 +146,7 @@ fn architecture() -> &'static str {
 fn write_checksums(output: &Path) -> Result<()> {
     let mut sum = program_at_root("sha256sum", files::list(output)?.iter().filter_map(|file| file.file_name()));
     sum.current_dir(output);
-    Ok(fs::write(output.join("SHA256SUMS"), command::output(sum)?)?)
+    Ok(fs::write(output.join(CHECKSUMS), command::output(sum)?)?)
 }
 
 #[cfg(test)]

@@ -1,73 +1,17 @@
-//! Checks that relative links in Markdown pages point to existing files.
+//! Checks that relative links in Markdown pages point to existing files. `cargo xtask site` checks the anchors.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
 use super::{Problem, Text};
+use crate::markdown;
 
 /// Checks one page. `exists` receives paths relative to the root.
 pub(super) fn check(page: &Text, exists: &dyn Fn(&Path) -> bool) -> Vec<Problem> {
-    let folder = page.path.parent().unwrap_or(Path::new(""));
-    let mut problems = Vec::new();
-    let mut in_code = false;
-    for (index, line) in page.text.lines().enumerate() {
-        if line.trim_start().starts_with("```") {
-            in_code = !in_code;
-            continue;
-        }
-        if in_code {
-            continue;
-        }
-        for target in targets(line) {
-            let path = target.split(['#', '?']).next().unwrap_or_default();
-            let elsewhere = path.is_empty() || path.contains("://") || path.starts_with("mailto:");
-            if !elsewhere && !normal(&folder.join(path)).is_some_and(|path| exists(&path)) {
-                problems.push(Problem::new(&page.path, index + 1, format!("the link to {path:?} is broken")));
-            }
-        }
-    }
-    problems
-}
-
-/// The targets of inline links, `[text](target)`, outside of code spans.
-fn targets(line: &str) -> Vec<&str> {
-    let mut out = Vec::new();
-    // Every second piece between backticks is code.
-    for text in line.split('`').step_by(2) {
-        for (start, _) in text.match_indices("](") {
-            let rest = &text[start + 2..];
-            if let Some(end) = rest.find([')', ' ']) {
-                out.push(&rest[..end]);
-            }
-        }
-    }
-    // A link whose text is code is cut by the backticks: its target begins the next piece.
-    for piece in line.split('`').skip(2).step_by(2) {
-        if let Some(rest) = piece.strip_prefix("](")
-            && let Some(end) = rest.find([')', ' '])
-            && !out.contains(&&rest[..end])
-        {
-            out.push(&rest[..end]);
-        }
-    }
-    out
-}
-
-/// The path without `.` and `..`; none if it leaves the repository.
-fn normal(path: &Path) -> Option<PathBuf> {
-    let mut out = PathBuf::new();
-    for part in path.components() {
-        match part {
-            Component::CurDir => {}
-            Component::ParentDir => {
-                if !out.pop() {
-                    return None;
-                }
-            }
-            Component::Normal(name) => out.push(name),
-            Component::RootDir | Component::Prefix(_) => return None,
-        }
-    }
-    Some(out)
+    let mut links = markdown::links(&page.path, &page.text);
+    links.retain(|link| !link.file.as_deref().is_some_and(exists));
+    let problem =
+        |link: markdown::Link| Problem::new(&page.path, link.line, format!("the link to {:?} is broken", link.target));
+    links.into_iter().map(problem).collect()
 }
 
 #[cfg(test)]

@@ -30,8 +30,7 @@ const BANNED: [(&str, &str); 17] = [
     ("withheld", "disabled"),
 ];
 /// Historical records and test inputs, which keep their wording.
-const KEEP_WORDING: [&str; 6] =
-    ["crates/translate/tests/pairs", "docs/decisions", "docs/runs", "e2e/cases", "e2e/fuzz/seeds", file!()];
+const KEEP_WORDING: [&str; 5] = ["crates/translate/tests/pairs", "docs/runs", "e2e/cases", "e2e/fuzz/seeds", file!()];
 
 pub(super) fn check(file: &Text) -> Vec<Problem> {
     if is_foreign(&file.path) {

@@ -1,4 +1,4 @@
-//! Bounds the objects of one kind that a cache holds for each namespace (ADR 0098).
+//! Bounds the objects of one kind that a cache holds for each namespace (ADR 0016).
 //!
 //! Budgets apply only in translation, and a cache holds an object whether or not it is served.
 

@@ -1,4 +1,4 @@
-//! Loads private keys, and refuses those whose cost is out of proportion to their size (ADR 0113).
+//! Loads private keys, and refuses those whose cost is out of proportion to their size (ADR 0029).
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,4 @@
-//! Decides which agents may load which configuration (ADR 0104).
+//! Decides which agents may load which configuration (ADR 0008).
 //!
 //! A configuration is released to the agents of one `scalwsd` version once one of them, the canary, has acknowledged
 //! it. The first idle agent that asks becomes the canary. During a trial of fleet settings, only the agents of the

@@ -1,5 +1,5 @@
 //! Defines the reason codes of the responses that the proxy generates. The access log, the metrics and
-//! `scalwsctl explain` share them, and docs/guides/troubleshooting.md has the fix for each.
+//! `scalwsctl explain` share them, and docs/reference/reason-codes.md has the fix for each.
 
 macro_rules! reasons {
     ($($(#[$meaning:meta])* $name:ident = $code:literal,)*) => {
@@ -95,10 +95,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_troubleshooting_guide_explains_every_code() {
-        let guide = include_str!("../../../../docs/guides/troubleshooting.md");
+    fn the_reference_explains_every_code() {
+        let page = include_str!("../../../../docs/reference/reason-codes.md");
         for code in Reason::CODES {
-            assert!(guide.contains(&format!("\n| `{code}` | ")), "{code} has no row");
+            assert!(page.contains(&format!("\n| `{code}` | ")), "{code} has no row");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Runs TLS handshakes that may sign with an RSA key off the serving threads, and fairly (ADR 0113).
+//! Runs TLS handshakes that may sign with an RSA key off the serving threads, and fairly (ADR 0024).
 //!
 //! Such a signature cannot be interrupted, takes from 1 ms (2048 bits) to 70 ms (8192 bits), and is free for the peer
 //! that asks for it.

@@ -1,4 +1,4 @@
-//! Counts the rates of fleet-wide limits in Valkey or Redis (ADR 0112).
+//! Counts the rates of fleet-wide limits in Valkey or Redis (ADR 0021).
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Verifies the two kinds of client certificate that OpenSSL accepts and webpki does not: X.509 version 1, and CA:TRUE.
 //!
-//! No path is built here. The certificate must be a root of the bundle, or be version 1 and signed by one (ADR 0090).
+//! No path is built here. The certificate must be a root of the bundle, or be version 1 and signed by one (ADR 0028).
 
 use rustls_pki_types::{CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, UnixTime};
 use webpki::RawPublicKeyEntity;

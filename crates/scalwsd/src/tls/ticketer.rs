@@ -1,4 +1,4 @@
-//! Encrypts session tickets with the fleet's keys, or with keys of this process while the fleet has none (ADR 0111).
+//! Encrypts session tickets with the fleet's keys, or with keys of this process while the fleet has none (ADR 0029).
 //!
 //! A session resumes only for the SNI in its ticket, which rustls checks, and with the same certificates.
 

@@ -1,4 +1,4 @@
-//! This hash table can be iterated only in key order, so no result depends on its layout (ADR 0024).
+//! This hash table can be iterated only in key order, so no result depends on its layout (ADR 0002).
 
 use std::fmt;
 use std::hash::Hash;

@@ -64,7 +64,7 @@ impl Engine {
     }
 
     /// Makes an Ingress that is too large to claim all its hosts keep those that its namespace holds, wherever it lists
-    /// them (ADR 0098). Returns whether it must be parsed again.
+    /// them (ADR 0016). Returns whether it must be parsed again.
     pub(super) fn pin_hosts(&mut self, key: &NamespacedName, parsed: Option<(&Parsed, &BTreeSet<Domain>)>) -> bool {
         let mut pinned = BTreeSet::new();
         if let Some((parsed, unclaimed)) = parsed

@@ -1,5 +1,5 @@
 //! The proxies learn the public addresses of all Services, so that a subrequest cannot take one for a server on the
-//! internet (ADR 0099). Private addresses are denied anyway, so most clusters have only those of load balancers.
+//! internet (ADR 0017). Private addresses are denied anyway, so most clusters have only those of load balancers.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

@@ -1,5 +1,5 @@
 //! A Gateway whose class names a ProxyFleetTemplate gets its own fleet, as far as the template's limits allow (ADR
-//! 0072).
+//! 0020).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

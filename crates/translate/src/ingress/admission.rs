@@ -1,4 +1,4 @@
-//! An Ingress has a cost, and is rejected if that exceeds the budget of its namespace or fleet (ADR 0098).
+//! An Ingress has a cost, and is rejected if that exceeds the budget of its namespace or fleet (ADR 0016).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A canary claims nothing: its routes are candidates, which the owner of each path accepts or declines (ADR 0058).
+//! A canary claims nothing: its routes are candidates, which the owner of each path accepts or declines (ADR 0019).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

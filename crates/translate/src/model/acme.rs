@@ -1,4 +1,4 @@
-//! Translation asks for ACME certificates, and reads the results from Secrets that the controller writes (ADR 0081).
+//! Translation asks for ACME certificates, and reads the results from Secrets that the controller writes (ADR 0009).
 
 use config::{ChallengeName, Domain, Kind, ResourceId};
 use serde::{Deserialize, Serialize};

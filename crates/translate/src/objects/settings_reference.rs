@@ -31,11 +31,12 @@ fn allowed(schema: &Value) -> String {
     let rule = schema["x-kubernetes-validations"][0]["rule"].as_str().unwrap_or_default();
     match schema["type"].as_str().unwrap_or_default() {
         _ if schema["enum"].is_array() => bare(&schema["enum"]).trim_matches(['[', ']']).to_owned(),
-        "boolean" => "true, false".to_owned(),
+        "boolean" => "boolean".to_owned(),
         "integer" if schema["maximum"].as_i64() >= Some(i32::MAX.into()) => format!("from {}", schema["minimum"]),
         "integer" => format!("{} to {}", schema["minimum"], schema["maximum"]),
         "array" => format!("list of {}", allowed(&schema["items"])),
-        "object" => "map by name".to_owned(),
+        "object" if schema["properties"].is_object() => "objects".to_owned(),
+        "object" => "map".to_owned(),
         _ if rule.contains("isCIDR") => "CIDR".to_owned(),
         _ => "text".to_owned(),
     }

@@ -1,6 +1,6 @@
 //! Derives the member sets that accompany the endpoints of a Service port: its cluster IP and its topology hints.
 //!
-//! They are ordinary member sets, so a proxy that does not know them stores them unused (ADR 0077).
+//! They are ordinary member sets, so a proxy that does not know them stores them unused (ADR 0026).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

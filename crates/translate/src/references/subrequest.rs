@@ -1,4 +1,4 @@
-//! The server in the URL of a mirror, an authentication request or a key fetch needs permission (ADR 0099).
+//! The server in the URL of a mirror, an authentication request or a key fetch needs permission (ADR 0017).
 //!
 //! The DNS name of a Service is a reference to that Service. The proxy resolves any other name, and checks each address
 //! before it connects.

@@ -1,4 +1,4 @@
-//! The RoutePolicies of a namespace are compiled together, because they share its size limits (ADR 0089).
+//! The RoutePolicies of a namespace are compiled together, because they share its size limits (ADR 0021).
 //!
 //! [`references`] reads their Secrets and ConfigMaps, and [`compile`] builds their resources. Ingresses and routes use
 //! the result through [`crate::references::route_policy`], so a policy that nothing uses is sent to no proxy.

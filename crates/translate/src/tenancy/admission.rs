@@ -1,4 +1,4 @@
-//! Admission decides which objects of one namespace fit within its budget in a fleet (ADR 0098).
+//! Admission decides which objects of one namespace fit within its budget in a fleet (ADR 0016).
 
 use std::collections::{BTreeMap, BTreeSet};
 

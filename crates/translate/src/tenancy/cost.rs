@@ -1,4 +1,4 @@
-//! The cost of an object is an estimate of its memory, in bytes, in the process that needs the most (ADR 0098).
+//! The cost of an object is an estimate of its memory, in bytes, in the process that needs the most (ADR 0016).
 //!
 //! The constants follow the measurements in `docs/performance.md`, and `tests/it/costliest` searches for objects that
 //! exceed them.

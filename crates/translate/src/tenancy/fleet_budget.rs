@@ -1,4 +1,4 @@
-//! The budget of a fleet bounds the sum of its namespaces (ADR 0098).
+//! The budget of a fleet bounds the sum of its namespaces (ADR 0016).
 //!
 //! Ranking all objects by age would let an old object grow at the expense of other namespaces. So an object enters the
 //! [`Admission`] of its namespace only if the fleet has room when it arrives or grows, and waits otherwise. No object

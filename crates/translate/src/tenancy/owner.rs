@@ -1,4 +1,4 @@
-//! The first step of ownership gives a host to one namespace, for both APIs and all ports (ADR 0101).
+//! The first step of ownership gives a host to one namespace, for both APIs and all ports (ADR 0015).
 //!
 //! The namespace in the owner table keeps the host while it has a claim. Otherwise the oldest claim wins, unless a
 //! wildcard of another namespace was there first. Rejected objects count too, so a rejection never hands over a host.

@@ -1,4 +1,4 @@
-//! The second step of ownership applies the grants of a host's owner, and decides what serves each port (ADR 0101).
+//! The second step of ownership applies the grants of a host's owner, and decides what serves each port (ADR 0015).
 //!
 //! An Ingress, a listener, and the routes of a wider listener never share a port of a host. A route's longer path would
 //! bypass the authentication of an Ingress.

@@ -1,4 +1,4 @@
-//! The validating webhook turns an AdmissionReview request into its response (ADR 0083).
+//! The validating webhook turns an AdmissionReview request into its response (ADR 0022).
 //!
 //! Any pod can call the webhook, so [`review`] depends only on the request and on [`Classes`]. For the API server,
 //! [`References::look_up`] and [`Response::complete`] add what depends on other objects.

@@ -1,4 +1,4 @@
-//! The guarantees of `docs/guides/tenancy.md` hold for random clusters, through translation and the router together.
+//! The guarantees of `docs/reference/tenancy.md` hold for random clusters, through translation and the router together.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! A certificate outlives an invalid update of its Secret, but not its expiry, its Secret or its last user (ADR 0106).
+//! A certificate outlives an invalid update of its Secret, but not its expiry, its Secret or its last user (ADR 0014).
 
 use config::Kind;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Fleets learn the public addresses of Services that they do not route to (ADR 0099).
+//! Fleets learn the public addresses of Services that they do not route to (ADR 0017).
 
 use config::MemberSetName;
 use serde_json::{Value, json};

@@ -53,9 +53,9 @@ fn every_alert_fires_clears_and_has_a_runbook() -> Result<()> {
             looks.map(|look| items(&look["exp_alerts"]).next().is_some()).eq([false, true, false])
         });
         ensure!(is_covered, "alerts.test.yaml has no case in which {name} is silent, fires and clears");
-        let guide = include_str!("../../../../docs/guides/alerts.md");
-        ensure!(guide.contains(&format!("\n### {name}\n")), "docs/guides/alerts.md has no runbook for {name}");
-        let link = format!("docs/guides/alerts.md#{}", name.to_lowercase());
+        let guide = include_str!("../../../../docs/reference/alerts.md");
+        ensure!(guide.contains(&format!("\n### {name}\n")), "docs/reference/alerts.md has no runbook for {name}");
+        let link = format!("docs/reference/alerts.md#{}", name.to_lowercase());
         ensure!(rule["annotations"]["runbook_url"] == link, "{name} does not link to {link}");
     }
     if has("promtool", "the cases of the alerts") {

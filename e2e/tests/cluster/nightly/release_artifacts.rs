@@ -1,46 +1,73 @@
-//! The artifacts of `cargo xtask release` must be enough to install ScalWS on a new cluster without Helm.
+//! A release is built, published to a local registry and signed. The commands of the install guide then verify it,
+//! install it from there and serve a host.
 
 use std::fs;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::release::Release;
-use e2e::cluster::{ControlPlane, Settings, xtask};
+use e2e::cluster::{ControlPlane, Settings, built, xtask};
+use e2e::process::{ChildGuard, program};
 use serde_json::{Value, json};
 use testkit::until;
 
+use crate::guides::markdown::{commands, section};
+
+const GUIDE: &str = include_str!("../../../../docs/guides/install.md");
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// No image can be pulled from here, so a pod starts only if the archives and the manifests agree on the names.
-const REGISTRY: &str = "registry.test/scalws";
+/// The address of the registry in the cluster's network namespace.
+const ADDRESS: &str = "127.0.0.1:5000";
+const REGISTRY: &str = "localhost:5000/scalws";
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-const APPLICATION: &str = "
-apiVersion: v1
-kind: Pod
-metadata: {name: hello, labels: {app: hello}}
-spec: {containers: [{name: hello, image: localhost/hello:1}]}
----
-apiVersion: v1
-kind: Service
-metadata: {name: hello}
-spec: {selector: {app: hello}, ports: [{port: 80, targetPort: 8080}]}
----
-apiVersion: networking.k8s.io/v1
-kind: Ingress
-metadata: {name: hello}
-spec:
-  ingressClassName: scalws
-  rules:
-  - host: hello.test
-    http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: hello, port: {number: 80}}}}]}
-";
+/// A user with the files of a release in the current directory.
+struct User<'a> {
+    plane: &'a ControlPlane,
+    directory: &'a Path,
+    cosign: &'a Path,
+}
+
+impl User<'_> {
+    /// Runs the commands of some sections of the guide in one shell, and returns their output.
+    fn follows(&self, headings: &[&str]) -> Result<String> {
+        let mut script = String::new();
+        for heading in headings {
+            script += &commands(section(GUIDE, heading)?).join("\n");
+            script.push('\n');
+        }
+        let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+        let script = script
+            .replace("VERSION", VERSION)
+            .replace("REGISTRY", REGISTRY)
+            .replace("SIGNER", "--key cosign.pub --insecure-ignore-tlog")
+            .replace("amd64", architecture)
+            // The registry has no TLS, and is the only one that can be reached.
+            .replace(" oci://", " --plain-http oci://")
+            .replace("nginxinc/nginx-unprivileged:stable", "localhost/hello:1");
+        let mut path = vec![built("current/bin").context("no cluster binaries")?, self.cosign.with_file_name("")];
+        path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+        let mut bash = Command::new("bash");
+        bash.args(["-euxc", &script]).current_dir(self.directory).env_clear().env("HOME", self.directory);
+        run(bash.env("PATH", std::env::join_paths(path)?).env("KUBECONFIG", self.plane.kubeconfig()))
+    }
+
+    /// Fails unless the guide's verification fails at `command`.
+    fn is_stopped_by(&self, command: &str) -> Result<()> {
+        let error = self.follows(&["Verify the release"]).err().context("the release was accepted")?.to_string();
+        let last = error.lines().rfind(|line| line.starts_with("+ ")).unwrap_or_default();
+        ensure!(last.contains(command), "expected `{command}` to fail: {error}");
+        Ok(())
+    }
+}
 
 fn run(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("{command:?}"))?;
-    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(String::from_utf8(output.stdout)?)
+    let stdout = String::from_utf8(output.stdout)?;
+    ensure!(output.status.success(), "{command:?}:\n{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
+    Ok(stdout)
 }
 
 /// Returns the files whose name ends with `suffix`, and fails unless there are `count`.
@@ -88,46 +115,69 @@ fn every_program_prints_the_version(plane: &ControlPlane) -> Result<()> {
     })
 }
 
-#[test]
-fn the_images_and_plain_manifests_of_a_release_serve_an_ingress() -> Result<()> {
-    let what = "the release artifacts on a cluster with a node";
-    let Some(plane) = ControlPlane::start(what, &Settings { nodes: 1, ..Settings::default() })? else { return Ok(()) };
-    let (directory, unpacked) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let artifacts = directory.path();
-    run(xtask(&["release", "--dev", "--registry", REGISTRY])?.arg("--output").arg(artifacts))?;
-    let checked = run(Command::new("sha256sum").args(["--check", "--strict", "SHA256SUMS"]).current_dir(artifacts))?;
-    files(artifacts, "", checked.lines().count() + 1).context("SHA256SUMS must list every other file")?;
-    files(artifacts, &format!("-{VERSION}.tgz"), 2)?;
-    the_sbom_is_complete(artifacts)?;
-    let cli = &files(artifacts, ".tar.gz", 1)?[0];
-    run(Command::new("tar").args(["--extract", "--strip-components=1", "--file"]).arg(cli).current_dir(&unpacked))?;
-    let printed = run(Command::new(unpacked.path().join("scalwsctl")).arg("--version"))?;
-    ensure!(printed == format!("scalwsctl {VERSION}\n"), "the archived CLI printed {printed:?}");
-    let install = fs::read_to_string(artifacts.join("install.yaml"))?;
+fn the_files_are_complete(published: &Path) -> Result<()> {
+    let checked = run(Command::new("sha256sum").args(["--check", "--strict", "SHA256SUMS"]).current_dir(published))?;
+    files(published, "", checked.lines().count() + 2).context("SHA256SUMS must list every file but its signature")?;
+    the_sbom_is_complete(published)?;
+    let cli = run(Command::new("tar").args(["--list", "--file"]).arg(&files(published, ".tar.gz", 1)?[0]))?;
+    ensure!(cli.contains("/completions/_scalwsctl"), "the CLI has no completions: {cli}");
+    let install = fs::read_to_string(published.join("install.yaml"))?;
     ensure!(!install.contains("\nkind: Secret\n"), "every installation would share a Secret of install.yaml");
+    Ok(())
+}
+
+fn verification_fails_after_tampering(user: &User, crane: &Path) -> Result<()> {
+    for (file, command) in [("install.yaml", "sha256sum"), ("SHA256SUMS", "cosign verify-blob")] {
+        let path = user.directory.join(file);
+        let original = fs::read_to_string(&path)?;
+        fs::write(&path, format!("{original}\n"))?;
+        user.is_stopped_by(command)?;
+        fs::write(&path, original)?;
+    }
+    let image = format!("{REGISTRY}/scalws-proxy:{VERSION}");
+    run(Command::new(crane).args(["mutate", "--entrypoint=/other", &image]))?;
+    user.is_stopped_by(&image)
+}
+
+#[test]
+fn the_install_guide_leads_from_a_signed_release_to_an_https_host() -> Result<()> {
+    let what = "a signed release on a cluster with a node";
+    let [Some(cosign), Some(crane)] = ["SCALWS_COSIGN", "SCALWS_CRANE"].map(std::env::var_os) else {
+        testkit::not_run(what, "missing: cosign and crane; `cargo xtask nightly release` installs them");
+        return Ok(());
+    };
+    let settings = Settings { nodes: 1, load_balancer: true, ..Settings::default() };
+    let Some(plane) = ControlPlane::start(what, &settings)? else { return Ok(()) };
+    let directory = tempfile::tempdir()?;
+    let in_directory = |program: &Path| {
+        let mut command = Command::new(program);
+        command.current_dir(&directory).env("COSIGN_PASSWORD", "").stdin(Stdio::null());
+        command
+    };
+    let mut build = in_directory(&xtask()?);
+    build.args(["release", "--dev", "--registry", REGISTRY, "--output=built", "--binaries"]);
+    run(build.arg(program("scalwsd")?.with_file_name("")))?;
 
     let _runtime = plane.enter()?;
-    plane.load_archives(&files(artifacts, ".oci.tar", 3)?)?;
-    plane.hello_image()?;
-    plane.apply(APPLICATION)?;
-    // The commands of docs/guides/install.md.
-    let file = |name: &str| format!("--filename={}", artifacts.join(name).display());
-    plane.kubectl(&["apply", &file("crds.yaml")])?;
-    plane.wait_for_crds()?;
-    plane.kubectl(&["wait", "--for=condition=Established", &file("crds.yaml")])?;
-    plane.kubectl(&["apply", &file("install.yaml")])?;
-    every_program_prints_the_version(&plane)?;
-    let misplaced = plane.kubectl(&["get", "all,roles,networkpolicies,pdb", "-l", "app.kubernetes.io/name=scalws"])?;
-    ensure!(misplaced.is_empty(), "objects in the default namespace: {misplaced}");
+    let mut serve = in_directory(crane.as_ref());
+    let _registry = ChildGuard::spawn(serve.args(["registry", "serve", "--address", ADDRESS]).stderr(Stdio::null()))?;
+    until(TIMEOUT, "the registry listens", || Ok(TcpStream::connect(ADDRESS).is_ok()))?;
+    run(in_directory(cosign.as_ref()).arg("generate-key-pair"))?;
+    run(in_directory(&xtask()?).args(["publish", "--key=cosign.key", "--output=published", "built"]))?;
+    let published = directory.path().join("published");
+    the_files_are_complete(&published)?;
+    fs::copy(directory.path().join("cosign.pub"), published.join("cosign.pub"))?;
 
+    plane.hello_image()?;
     let release = Release { plane };
-    release.is_rolled_out()?;
-    release.is_current(2, 0)?;
-    let address = release.kubectl(&["get", "service", "scalws-default", "--output=jsonpath={.spec.clusterIP}"])?;
-    until(TIMEOUT, "the Ingress is served", || {
-        let mut curl = Command::new("curl");
-        curl.args(["--fail", "--noproxy", "*", "--max-time", "2", "--header", "Host: hello.test", &address]);
-        Ok(run(&mut curl).is_ok())
-    })
-    .with_context(|| release.logs())
+    let user = User { plane: &release.plane, directory: &published, cosign: cosign.as_ref() };
+    let with_helm = user.follows(&["Verify the release", "Install with Helm", "Serve a host", "Uninstall"]);
+    eprintln!("{}", with_helm.with_context(|| release.logs())?);
+    release.plane.kubectl(&["delete", "namespace", "scalws-system"])?;
+    user.follows(&["Verify the release", "Install with kubectl", "Serve a host"]).with_context(|| release.logs())?;
+    let misplaced =
+        release.plane.kubectl(&["get", "all,roles,networkpolicies,pdb", "-l", "app.kubernetes.io/name=scalws"])?;
+    ensure!(misplaced.is_empty(), "objects in the default namespace: {misplaced}");
+    every_program_prints_the_version(&release.plane)?;
+    verification_fails_after_tampering(&user, crane.as_ref())
 }

@@ -72,7 +72,7 @@ pub(crate) fn declared() -> Result<[Vec<Row>; 3]> {
 fn docs_list_the_registered_metrics() -> Result<()> {
     let mut page = HEAD.to_owned();
     for (head, rows) in [CONTROLLER, PROXY, AGENT].into_iter().zip(declared()?) {
-        page += &format!("\n{head}\n\n| name | type | labels | means |\n|---|---|---|---|\n");
+        page += &format!("\n{head}\n\n| name | type | labels | description |\n|---|---|---|---|\n");
         for Row { name, kind, labels, help } in rows {
             let total = if kind == "counter" { "_total" } else { "" };
             let labels: Vec<_> = labels.iter().map(|label| format!(" `{label}`")).collect();

@@ -1,4 +1,4 @@
-//! Rotates the session ticket keys of each fleet, and hands them to its agents (ADR 0111).
+//! Rotates the session ticket keys of each fleet, and hands them to its agents (ADR 0029).
 
 use std::collections::HashMap;
 use std::sync::Arc;

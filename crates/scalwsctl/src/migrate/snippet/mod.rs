@@ -1,4 +1,4 @@
-//! Converts nginx snippets to RoutePolicies, offline (ADR 0091). The controller never interprets a snippet.
+//! Converts nginx snippets to RoutePolicies, offline (ADR 0019). The controller never interprets a snippet.
 //!
 //! `parse` reads the text and `blocks` converts it, using a module for each kind of directive. `hosts` orders the
 //! locations of a host, `policy` merges the snippets of an Ingress, and `ingresses` and `config_map` update the plan.

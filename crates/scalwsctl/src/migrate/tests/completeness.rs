@@ -474,7 +474,8 @@ fn the_default_certificate_is_granted_to_the_namespace_of_the_release() {
         let grants = installation.run(&arguments, None).manifests;
         Vec::from_iter(grants.iter().map(|grant| grant["spec"]["from"][0]["namespace"].as_str().unwrap().to_owned()))
     };
-    assert!(GUIDE.contains(&format!("helm install scalws charts/scalws --namespace {} ", granted(None)[0])));
+    let install = "helm install scalws oci://REGISTRY/charts/scalws --version VERSION";
+    assert!(GUIDE.contains(&format!("{install} --namespace {} ", granted(None)[0])));
     assert_eq!((granted(Some("edge")), granted(Some("old"))), (vec!["edge".to_owned()], Vec::new()));
 }
 

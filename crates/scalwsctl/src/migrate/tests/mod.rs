@@ -14,7 +14,11 @@ use super::report::Report;
 use super::{Inventory, MigrateArguments, Nginx, render};
 use crate::output::Paint;
 
-pub(super) const GUIDE: &str = include_str!("../../../../../docs/guides/migrate-from-ingress-nginx.md");
+pub(super) const GUIDE: &str = concat!(
+    include_str!("../../../../../docs/guides/migrate-from-ingress-nginx.md"),
+    include_str!("../../../../../docs/guides/migrate-differences.md"),
+    include_str!("../../../../../docs/guides/migrate-cut-over.md"),
+);
 
 /// `at` is a host with a path.
 pub(super) fn ingress(name: &str, at: &str, annotations: &[(&str, &str)]) -> Value {
@@ -435,6 +439,6 @@ fn a_large_report_is_short_but_lists_every_refused_ingress() {
 fn the_guide_matches_the_example_output() {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx");
     let shown = text(&assess(&Inventory::from_directory(&directory).unwrap(), None), false);
-    let quoted = GUIDE.split("```").nth(1).unwrap();
+    let quoted = GUIDE.split("```").find(|block| block.starts_with("text\n")).unwrap();
     assert!(quoted.lines().count() > 5 && quoted.lines().skip(1).all(|line| shown.contains(line)), "{shown}");
 }

@@ -1,4 +1,4 @@
-//! Counts requests per source object and backend Service (ADR 0082).
+//! Counts requests per source object and backend Service (ADR 0012).
 //!
 //! A reload assigns each fragment its [`Series`] (`index`), so a request neither hashes labels nor takes a lock. The
 //! first request of a series allocates its values (`counters`) if the `limit` allows it, and a scrape encodes them in

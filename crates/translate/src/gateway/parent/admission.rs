@@ -1,4 +1,4 @@
-//! A Gateway or ListenerSet has a cost, and is not served if that exceeds a budget (ADR 0098).
+//! A Gateway or ListenerSet has a cost, and is not served if that exceeds a budget (ADR 0016).
 
 use super::Parent;
 use crate::gateway::ca_bundle::CaSource;

@@ -1,4 +1,4 @@
-//! A route has a cost in each of its fleets, and is not served where that exceeds a budget (ADR 0098).
+//! A route has a cost in each of its fleets, and is not served where that exceeds a budget (ADR 0016).
 
 use std::collections::BTreeSet;
 

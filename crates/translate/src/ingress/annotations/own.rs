@@ -1,4 +1,4 @@
-//! This controller's own annotations attach RoutePolicies and mark the snippets that they replace (ADR 0089).
+//! This controller's own annotations attach RoutePolicies and mark the snippets that they replace (ADR 0021).
 
 use super::grammar::{Grammar, Reference};
 use crate::objects::{NamespacedName, StringMap};

@@ -25,8 +25,6 @@ pub struct Entry {
     pub needs: &'static str,
     /// Intentional differences from ingress-nginx; may be empty.
     pub difference: &'static str,
-    /// The first release with this behavior.
-    pub since: &'static str,
 }
 
 /// How an annotation is handled.
@@ -85,7 +83,7 @@ pub fn entry(name: &str) -> Option<&'static Entry> {
 }
 
 const fn bare(name: &'static str, treatment: Treatment, class: Option<Class>) -> Entry {
-    Entry { name, treatment, class, meaning: "", default: "", needs: "", difference: "", since: "0.1.0" }
+    Entry { name, treatment, class, meaning: "", default: "", needs: "", difference: "" }
 }
 
 /// Defines [`TABLE`] and a typed constant for each supported annotation.

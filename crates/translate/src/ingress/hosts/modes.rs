@@ -1,4 +1,4 @@
-//! Modes are settings that one Ingress of the owning namespace applies to the whole host (ADR 0059, 0065).
+//! Modes are settings that one Ingress of the owning namespace applies to the whole host (ADR 0014, 0015).
 
 use std::collections::BTreeMap;
 

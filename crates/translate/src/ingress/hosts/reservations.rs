@@ -1,4 +1,4 @@
-//! On a shared host, protected paths reserve their prefixes against non-owner Ingresses (ADR 0060, 0065).
+//! On a shared host, protected paths reserve their prefixes against non-owner Ingresses (ADR 0014, 0015).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -141,7 +141,7 @@ impl Builder<'_> {
         Some(PathConflict { why, yields_to: Some(length) })
     }
 
-    /// Returns why a non-owner Ingress may not use an otherwise free path (ADR 0060, 0065).
+    /// Returns why a non-owner Ingress may not use an otherwise free path (ADR 0014, 0015).
     fn reserved_path_conflicts(&self, site: ServedHost<'_>, route: &Route) -> Vec<PathConflict> {
         let modes = site.host.modes();
         let mut conflicts = Vec::new();

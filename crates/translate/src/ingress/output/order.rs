@@ -1,4 +1,4 @@
-//! Each route becomes matches whose order keys rank it among all routes of the host (ADR 0059).
+//! Each route becomes matches whose order keys rank it among all routes of the host (ADR 0015).
 
 use config::limits::{MATCH_TEXT_BYTES_MAX, RANK_NUMBERS_MAX};
 use config::{Match, OrderKey, PathMatch};

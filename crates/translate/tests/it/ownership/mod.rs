@@ -1,4 +1,4 @@
-//! A namespace keeps a host for as long as it claims it, and the fleet can decide who may (ADR 0101).
+//! A namespace keeps a host for as long as it claims it, and the fleet can decide who may (ADR 0015).
 
 mod histories;
 mod model;

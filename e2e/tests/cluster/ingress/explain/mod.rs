@@ -84,8 +84,8 @@ fn explain_matches_the_guide_and_reports_lagging_proxies() -> Result<()> {
         }
     }
     let (_, text) = typed("https://a.test/api/cart --client-ip 192.0.2.7", controller)?;
-    let guide = include_str!("../../../../../docs/guides/troubleshooting.md").replace("\n    ", "\n");
-    ensure!(guide.contains(&text), "the troubleshooting guide does not show this:\n{text}");
+    let guide = include_str!("../../../../../docs/guides/debug-a-request.md");
+    ensure!(guide.contains(&text), "docs/guides/debug-a-request.md does not show this:\n{text}");
 
     let agent = fixture.up.children().into_iter().find(|child| child.is("scalws-agent")).context("no agent")?.pid;
     send(agent, Signal::STOP)?;

@@ -1,5 +1,5 @@
-//! This test runs the commands of docs/guides/migrate-from-ingress-nginx.md on a cluster with a node: conversion,
-//! trial, cut-over, rollback and clean-up.
+//! This test runs the commands of the migration guides on a cluster with a node: conversion, trial, cut-over, rollback
+//! and clean-up.
 
 mod nginx;
 mod verify;
@@ -23,7 +23,10 @@ use testkit::{not_run, until};
 use tokio::runtime::Runtime;
 
 const WHAT: &str = "the migration guide on a real cluster";
-const GUIDE: &str = include_str!("../../../../../docs/guides/migrate-from-ingress-nginx.md");
+const GUIDE: &str = concat!(
+    include_str!("../../../../../docs/guides/migrate-from-ingress-nginx.md"),
+    include_str!("../../../../../docs/guides/migrate-cut-over.md"),
+);
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 const INSTALLATION: &str = r#"
@@ -122,10 +125,10 @@ fn without_downtime(runtime: &Runtime, address: SocketAddr, steps: impl FnOnce()
     })
 }
 
-/// Returns the guide's first command that contains `part`. Further lines of a command are indented deeper.
+/// Returns the guide's first command that contains `part`. It uses the charts of the clone.
 fn command(part: &str) -> Result<String> {
-    let text = GUIDE.replace("\n     ", " ");
-    let mut commands = text.lines().filter_map(|line| line.strip_prefix("    "));
+    let text = GUIDE.replace("\\\n", "").replace("oci://REGISTRY/", "").replace(" --version VERSION", "");
+    let mut commands = text.split("```").filter_map(|block| block.strip_prefix("sh\n")).flat_map(str::lines);
     Ok(commands.find(|command| command.contains(part)).with_context(|| format!("the guide lacks `{part}`"))?.to_owned())
 }
 
@@ -192,7 +195,7 @@ fn the_guide_migrates_an_ingress_with_snippets_and_rolls_back_without_downtime()
     shell.run(&format!("{} --accept flags,service,response-headers", command("migrate --cluster --write")?), 0)?;
     shell.follow(&["helm install scalws-crds"])?;
     release.plane.wait_for_crds()?;
-    let install = command("helm install scalws ")?.replace("YOUR-REGISTRY", "localhost");
+    let install = command("helm install scalws ")?;
     shell.run(&format!("{install} --set controller.replicas=1,fleet.replicas=1"), 0)?;
     release.is_rolled_out()?;
     shell.follow(&["kubectl apply"])?;

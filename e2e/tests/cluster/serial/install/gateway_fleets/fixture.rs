@@ -1,6 +1,7 @@
 //! This fixture installs the charts with a fleet per Gateway on one node.
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -36,29 +37,34 @@ spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
 pub(super) struct Fixture {
     pub(super) runtime: Runtime,
     pub(super) release: Release,
+    /// The directory of the installed charts.
+    pub(super) charts: PathBuf,
     timeout: Duration,
 }
 
 impl Fixture {
-    /// Starts the cluster and creates `namespaces`, which enforce the restricted Pod Security Standard.
+    /// Starts the cluster and installs this build.
     pub(super) fn start(
         what: &str,
         api_server: Vec<String>,
         controllers: u8,
         namespaces: &[&str],
     ) -> Result<Option<Fixture>> {
+        let Some(fixture) = Fixture::start_empty(what, api_server, namespaces)? else { return Ok(None) };
+        fixture.release.plane.images(&[])?;
+        fixture.install(&format!("controller.replicas={controllers}"))?;
+        Ok(Some(fixture))
+    }
+
+    /// Starts the cluster and creates `namespaces`, which enforce the restricted Pod Security Standard.
+    pub(super) fn start_empty(what: &str, api_server: Vec<String>, namespaces: &[&str]) -> Result<Option<Fixture>> {
         let Some(crds) = gateway_api_crds(what, "v1.7.0/standard") else { return Ok(None) };
         let settings = Settings { api_server, nodes: 1, load_balancer: true };
         let Some(plane) = ControlPlane::start(what, &settings)? else { return Ok(None) };
         let runtime = plane.enter()?;
-        plane.images(&[])?;
         plane.image_of("echo-server")?;
         plane.apply(BACKEND)?;
-        plane.helm(&[&["install", "scalws-crds", &charts("scalws-crds"), "--create-namespace"], NAMESPACE].concat())?;
         plane.install_crds(&crds)?;
-        let values = format!("--values={}", charts("../e2e/conformance/values.yaml"));
-        let replicas = format!("--set=controller.replicas={controllers}");
-        plane.helm(&[&["install", "scalws", &charts("scalws"), &values, &replicas], NAMESPACE].concat())?;
         let mut from = Vec::new();
         for namespace in namespaces {
             let metadata =
@@ -69,7 +75,24 @@ impl Fixture {
         let grant = json!({ "from": from, "to": [{ "group": "", "kind": "Service" }] });
         plane.create(&object("ReferenceGrant", "default", "web", &grant))?;
         let timeout = Duration::from_secs(testkit::scaled(90, 900));
-        Ok(Some(Fixture { runtime, release: Release { plane }, timeout }))
+        Ok(Some(Fixture { runtime, release: Release { plane }, charts: charts("").into(), timeout }))
+    }
+
+    /// Returns the path of an installed chart.
+    pub(super) fn chart(&self, name: &str) -> String {
+        self.charts.join(name).display().to_string()
+    }
+
+    /// Installs both charts with the values of the conformance suite and then `values`.
+    pub(super) fn install(&self, values: &str) -> Result<()> {
+        let plane = &self.release.plane;
+        plane.helm(
+            &[&["install", "scalws-crds", &self.chart("scalws-crds"), "--create-namespace"], NAMESPACE].concat(),
+        )?;
+        plane.wait_for_crds()?;
+        let file = charts("../e2e/conformance/values.yaml");
+        let install = ["install", "scalws", &self.chart("scalws"), "--values", &file, "--set", values];
+        plane.helm(&[&install, NAMESPACE].concat()).map(drop)
     }
 
     /// Runs `kubectl` with the space-separated arguments in `line`.

@@ -8,7 +8,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use e2e::acme::{Pebble, PebbleOptions};
-use e2e::cluster::release::{NAMESPACE, charts};
+use e2e::cluster::release::NAMESPACE;
 use e2e::http_client::Connection;
 use e2e::operator::Operator;
 use e2e::secrets::Secrets;
@@ -19,14 +19,19 @@ use super::fixture::{Fixture, NODE, gateway, ingress, serves};
 const STORE: &str = "scalws-system-acme";
 
 /// A release with ACME, and its CA.
-struct Acme<'a> {
+pub(super) struct Acme<'a> {
     fixture: &'a Fixture,
     pebble: Pebble,
 }
 
 impl<'a> Acme<'a> {
     /// Starts Pebble and upgrades the release to use it, with one proxy in the shared fleet and further `values`.
-    fn enable(fixture: &'a Fixture, what: &str, options: PebbleOptions, values: &[&str]) -> Result<Option<Acme<'a>>> {
+    pub(super) fn enable(
+        fixture: &'a Fixture,
+        what: &str,
+        options: PebbleOptions,
+        values: &[&str],
+    ) -> Result<Option<Acme<'a>>> {
         let Some(pebble) = Pebble::start(what, &PebbleOptions { ip: NODE, ..options })? else { return Ok(None) };
         let acme = Acme { fixture, pebble };
         acme.helm(
@@ -41,7 +46,7 @@ impl<'a> Acme<'a> {
         let directory = self.pebble.directory();
         let values = format!("--set=acme.directory={directory},acme.contact=admin@example.com,acme.acceptTerms=true");
         let bundle = format!("--set-file=acme.caBundle={}", self.pebble.ca_file().display());
-        let release = ["scalws", &charts("scalws"), &values, &bundle];
+        let release = ["scalws", &self.fixture.chart("scalws"), &values, &bundle];
         self.fixture.release.plane.helm(&[arguments, &release, NAMESPACE].concat())
     }
 
@@ -54,7 +59,7 @@ impl<'a> Acme<'a> {
     }
 
     /// Creates an Ingress in `default` whose Secret, if `tls` names one, does not exist. Returns its address.
-    fn ingress(&self, host: &str, annotations: &Value, mut tls: Value) -> Result<IpAddr> {
+    pub(super) fn ingress(&self, host: &str, annotations: &Value, mut tls: Value) -> Result<IpAddr> {
         let mut ingress = ingress("scalws", host);
         ingress["metadata"]["annotations"] = annotations.clone();
         self.fixture.apply(std::slice::from_ref(&ingress))?;
@@ -70,7 +75,7 @@ impl<'a> Acme<'a> {
     }
 
     /// Creates the Gateway `secure` with its own fleet and an HTTPS listener with `tls`. Returns its address.
-    fn gateway(&self, namespace: &str, host: &str, annotations: &Value, tls: &Value) -> Result<IpAddr> {
+    pub(super) fn gateway(&self, namespace: &str, host: &str, annotations: &Value, tls: &Value) -> Result<IpAddr> {
         let mut objects = gateway(namespace, "secure", host, &[80]);
         objects[0]["metadata"]["annotations"] = annotations.clone();
         self.fixture.apply(&objects)?;
@@ -81,7 +86,7 @@ impl<'a> Acme<'a> {
     }
 
     /// Waits for a response from the backend over a connection that is verified against Pebble's root.
-    fn wait_until_verified(&self, address: IpAddr, host: &str) -> Result<()> {
+    pub(super) fn wait_until_verified(&self, address: IpAddr, host: &str) -> Result<()> {
         let get = || async {
             Connection::open_tls_at((address, 443).into(), host, self.pebble.root()).await?.get(host, "/").await
         };
@@ -96,13 +101,13 @@ impl<'a> Acme<'a> {
     }
 
     /// Returns the certificate Secrets in the store.
-    fn stored(&self) -> Result<Vec<Value>> {
+    pub(super) fn stored(&self) -> Result<Vec<Value>> {
         let list = self.fixture.kubectl(&format!("get secrets -n {STORE} -l scalws.io/acme=certificate -o json"))?;
         Ok(serde_json::from_value(serde_json::from_str::<Value>(&list)?["items"].take())?)
     }
 
     /// Fails unless the CA received exactly `count` orders, and fulfilled each without a failed validation.
-    fn ensure_orders(&self, count: usize) -> Result<()> {
+    pub(super) fn ensure_orders(&self, count: usize) -> Result<()> {
         let counts = self.pebble.counts();
         let seen = [counts.orders, counts.validations, counts.certificates];
         ensure!(seen == [count; 3] && counts.failed_validations == 0, "{}", self.pebble.logs());

@@ -11,7 +11,7 @@ use e2e::replicas::relay::Relay;
 use e2e::traffic::{Plan, Target, Traffic};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, gateway, serves};
+use super::super::fixture::{Fixture, gateway, serves};
 
 const GATEWAYS: usize = 90;
 const NAMESPACES: [&str; 10] = ["live", "n1", "n2", "n3", "n4", "n5", "n6", "n7", "n8", "n9"];

@@ -40,8 +40,13 @@ text_schema! {
     MemberSetName: "`namespace/service:port/transport`.", "^[^/]*/[^/]*:[1-9][0-9]{0,4}/(tcp|udp)$";
 }
 
+/// Returns the contents of `docs/reference/configuration.schema.json`.
+pub fn schema_json() -> String {
+    format!("{:#}\n", sorted(&document()))
+}
+
 /// The JSON Schema (draft 2020-12) of all types: the envelope, the body of every kind, and `scalws.yaml`.
-pub(crate) fn document() -> Value {
+fn document() -> Value {
     let mut generator = SchemaSettings::draft2020_12().into_generator();
     let mut kinds = BTreeMap::new();
     kinds.insert("envelope", generator.subschema_for::<Envelope>());
@@ -65,7 +70,7 @@ pub(crate) fn document() -> Value {
 }
 
 /// Sorts object keys, so that the output does not depend on `serde_json` features.
-pub(crate) fn sorted(value: &Value) -> Value {
+fn sorted(value: &Value) -> Value {
     match value {
         Value::Object(map) => {
             let by_key: BTreeMap<&String, Value> = map.iter().map(|(key, value)| (key, sorted(value))).collect();
