@@ -342,7 +342,7 @@ pub struct Facts {
     pub applied: Option<(Version, Digest)>,
     /// The current root, which differs from the accepted root if a key file is missing.
     pub root: Digest,
-    /// Returns the member root.
+    /// The member root.
     pub member_root: Digest,
     /// Leaves that crashed `scalwsd`.
     pub quarantined: Vec<Digest>,

@@ -218,22 +218,21 @@ async fn host(api: Api, namespace: Option<String>, uri: Uri) -> Response {
     if name.len() > MAX_HOST_BYTES {
         return failure(StatusCode::BAD_REQUEST, format!("the host name is longer than {MAX_HOST_BYTES} bytes"));
     }
-    if !api.status.report.read(Report::leads) {
-        return api.not_leading();
+    if let Some(response) = api.unless_serving() {
+        return response;
     }
     let stale_reason =
         api.status.report.read(|report| report.objects().paused().map(str::to_owned)).or_else(|| api.watch_error());
     let stale_reason = if namespace.is_some() { restrict::stale_reason(stale_reason) } else { stale_reason };
-    blocking(move || match api.status.fleets.is_published().then(|| api.status.excerpts(&name, namespace.as_deref())) {
-        Some(Ok(fleets)) => json(StatusCode::OK, &Excerpts { fleets, stale_reason, namespace }),
-        Some(Err(Incomplete::TooLarge)) => failure(
+    blocking(move || match api.status.excerpts(&name, namespace.as_deref()) {
+        Ok(fleets) => json(StatusCode::OK, &Excerpts { fleets, stale_reason, namespace }),
+        Err(Incomplete::TooLarge) => failure(
             StatusCode::UNPROCESSABLE_ENTITY,
             "the routes of this host are too large for the tenant API; use `explain --dir`, or ask an administrator",
         ),
-        Some(Err(Incomplete::Changed)) => {
+        Err(Incomplete::Changed) => {
             failure(StatusCode::SERVICE_UNAVAILABLE, "the host changed while it was being read; try again")
         }
-        None => failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING),
     })
     .await
 }

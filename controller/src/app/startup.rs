@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
         .build()
         .context("failed to start the async runtime")?;
-    let result = runtime.block_on(serve(args, &args.replica));
+    let result = runtime.block_on(serve(args));
     // A pending read of standard input cannot be cancelled.
     runtime.shutdown_background();
     result
@@ -61,9 +61,9 @@ fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
 }
 
 /// Returns the CA and, if it is stored in a Secret, the task that syncs it.
-async fn load_ca(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcSwap<Ca>>, Option<CaSync>)> {
-    let ReplicaArgs { ca_secret, ca_dir: directory, ca_configmap, .. } = replica;
-    let lifetimes = Lifetimes { ca: replica.ca_lifetime, certificate: replica.certificate_lifetime };
+async fn load_ca(args: &Args) -> anyhow::Result<(Arc<ArcSwap<Ca>>, Option<CaSync>)> {
+    let ReplicaArgs { ca_secret, ca_dir: directory, ca_configmap, .. } = &args.replica;
+    let lifetimes = Lifetimes { ca: args.replica.ca_lifetime, certificate: args.replica.certificate_lifetime };
     if let Some(secret) = ca_secret.clone() {
         let settings = ca::Settings { secret, config_map: ca_configmap.clone(), lifetimes };
         let ca_sync = CaSync::open(args.api_server.client().await?, settings).await?;
@@ -76,10 +76,11 @@ async fn load_ca(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<(Arc<ArcS
     Ok((Arc::new(ArcSwap::from_pointee(ca.with_lifetime(lifetimes.certificate))), None))
 }
 
-async fn serve(args: &Args, replica: &ReplicaArgs) -> anyhow::Result<()> {
+async fn serve(args: &Args) -> anyhow::Result<()> {
+    let replica = &args.replica;
     let mut terminate = signal(SignalKind::terminate()).context("failed to install a signal handler")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("failed to install a signal handler")?;
-    let (ca, ca_sync) = load_ca(args, replica).await?;
+    let (ca, ca_sync) = load_ca(args).await?;
     let acme = Acme::open(&args.acme, &args.api_server).await?;
     let identity = identity();
     let election = replica.leader_elect.then(|| election_settings(replica, &identity)).transpose()?;

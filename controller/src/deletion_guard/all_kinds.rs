@@ -100,11 +100,10 @@ impl DeletionGuard {
     /// Returns the parts to list again to verify paused deletions. Each is returned once.
     pub fn due(&mut self, now_ms: u64) -> Vec<&'static str> {
         let due = self.guards.iter().filter(|(_, guard)| guard.list_again_at().is_some_and(|at| at <= now_ms));
-        let due: Vec<_> = due.map(|(part, _)| *part).filter(|part| !self.relisting.contains(part)).collect();
+        let mut due: Vec<_> = due.map(|(part, _)| *part).filter(|part| !self.relisting.contains(part)).collect();
         self.relisting.extend(&due);
-        let mut due = due;
         if due.iter().any(|part| self.guards.get(part).is_some_and(|guard| guard.empty_since().is_some())) {
-            due.extend(self.guards.keys().copied().filter(|part| *part == CLUSTER_ID_KIND).collect::<BTreeSet<_>>());
+            due.extend(self.guards.contains_key(CLUSTER_ID_KIND).then_some(CLUSTER_ID_KIND));
         }
         due
     }

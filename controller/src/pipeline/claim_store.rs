@@ -90,16 +90,21 @@ impl ClaimStore {
         Err(Failure::Other)
     }
 
-    /// Reads a key, which is empty if it is missing, and retries until the API server responds. Returns `None` if
-    /// reading is forbidden.
-    pub(super) async fn read(&self, key: &str) -> Option<Vec<u8>> {
+    /// Reads the ConfigMap, which is empty if it is missing, and retries until the API server responds. Returns `None`
+    /// if reading is forbidden.
+    pub(super) async fn fetch(&self) -> Option<ConfigMap> {
         loop {
             match self.call(self.api().get_opt(&self.named.name)).await {
-                Ok(map) => return Some(map.and_then(|map| map.binary_data?.remove(key)).unwrap_or_default().0),
+                Ok(map) => return Some(map.unwrap_or_default()),
                 Err(Failure::Forbidden) => return None,
                 Err(Failure::Other) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
+    }
+
+    /// Like [`ClaimStore::fetch`], for one key.
+    pub(super) async fn read(&self, key: &str) -> Option<Vec<u8>> {
+        Some(self.fetch().await?.binary_data.and_then(|mut data| data.remove(key)).unwrap_or_default().0)
     }
 
     /// Reads the table. It is empty if reading is forbidden.

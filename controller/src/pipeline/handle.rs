@@ -34,7 +34,6 @@ pub enum DebugView {
 #[derive(Debug)]
 pub(super) enum Command {
     Rescan(oneshot::Sender<Scan>),
-    CatchUp(oneshot::Sender<Result<(), String>>),
     Confirm(oneshot::Sender<Scan>),
     Debug(DebugView, oneshot::Sender<Value>),
     Apply(Change),
@@ -122,14 +121,6 @@ impl WorkerHandle {
     /// Fails during shutdown.
     pub async fn rescan(&self) -> Result<Scan, Stopped> {
         self.request(Command::Rescan).await
-    }
-
-    /// Waits until the source's current state is published, except for paused deletions.
-    ///
-    /// # Errors
-    /// Fails with the reason if the initial sync is paused, or during shutdown.
-    pub async fn catch_up(&self) -> Result<(), String> {
-        self.request(Command::CatchUp).await.map_err(|error| error.to_string())?
     }
 
     /// Approves and publishes paused deletions.

@@ -204,10 +204,7 @@ impl Publisher {
         let Some(fleet) = self.fleets.get(name) else { return false };
         self.report.update(|report| {
             let change = fleet.with(|fleet| quarantine::quarantine(fleet, leaves));
-            if fleet.with(|fleet| fleet.is_ended()) {
-                return false;
-            }
-            if change.puts.is_empty() && change.removes.is_empty() {
+            if fleet.with(|fleet| fleet.is_ended()) || change.puts.is_empty() && change.removes.is_empty() {
                 return false;
             }
             let keys: Vec<String> = change.puts.iter().map(|item| item.key.to_string()).collect();

@@ -23,13 +23,7 @@ impl ClaimStore {
         let entry = |(key, json): (String, String)| {
             Some((key.strip_prefix(KEY_PREFIX)?.into(), serde_json::from_str(&json).ok()?))
         };
-        loop {
-            match self.call(self.api().get_opt(&self.named.name)).await {
-                Ok(map) => return map.and_then(|map| map.data).into_iter().flatten().filter_map(entry).collect(),
-                Err(Failure::Forbidden) => return Entries::new(),
-                Err(Failure::Other) => tokio::time::sleep(RETRY_DELAY).await,
-            }
-        }
+        self.fetch().await.and_then(|map| map.data).into_iter().flatten().filter_map(entry).collect()
     }
 
     /// Writes each change of `entries`. `stored` is the result of [`ClaimStore::load_quarantine`].

@@ -30,18 +30,12 @@ use crate::changes::recorder::Recorder;
 use crate::deletion_guard::{DeletionGuard, SavedCounts};
 use crate::fleets::declared::Declared;
 use crate::report::Report;
-use crate::source::cluster::{Stored, finding_object};
+use crate::report::history::parse_object;
+use crate::source::cluster::Stored;
 use crate::source::{Batch, Seen, Source};
 
 /// The maximum number of objects updated per acquisition of the report lock.
 const CHUNK: usize = 256;
-
-/// A caller that waits for the source's current state to be published.
-#[derive(Debug)]
-enum Waiter {
-    Scan(oneshot::Sender<Scan>),
-    CatchUp(oneshot::Sender<Result<(), String>>),
-}
 
 /// The state of the pipeline thread.
 #[derive(Debug)]
@@ -57,11 +51,11 @@ pub struct Worker {
     commands: Receiver<Command>,
     wake: Arc<OwnedFd>,
     /// Callers whose rescan has not started.
-    waiting: Vec<Waiter>,
+    waiting: Vec<oneshot::Sender<Scan>>,
     /// Callers whose rescan has started, with its ticket.
-    started: Vec<(u64, Waiter)>,
+    started: Vec<(u64, oneshot::Sender<Scan>)>,
     /// Callers whose rescan is complete, with the position in `backlog` that they wait for.
-    scanned: Vec<(u64, Waiter)>,
+    scanned: Vec<(u64, oneshot::Sender<Scan>)>,
     backlog: FairQueue,
     /// The findings to clear once no change of their object is waiting.
     resolved: BTreeSet<PathBuf>,
@@ -139,7 +133,7 @@ impl Worker {
     pub(crate) fn restore_owner_table(&mut self, table: &OwnerTable) {
         let delta = self.translator.restore_owner_table(table);
         if !delta.is_empty() {
-            self.publisher.publish_timed(delta, None);
+            self.publisher.publish(delta);
         }
         self.announce_owner_table();
     }
@@ -208,16 +202,9 @@ impl Worker {
         let complete = self.started.extract_if(.., |(ticket, _)| *ticket <= seen);
         self.scanned.extend(complete.map(|(_, waiting)| (self.backlog.position(), waiting)));
         let published = self.scanned.extract_if(.., |(position, _)| self.backlog.has_passed(*position));
-        for (_, waiting) in published.collect::<Vec<_>>() {
+        for (_, reply) in published.collect::<Vec<_>>() {
             // The caller may have timed out.
-            match waiting {
-                Waiter::Scan(reply) => drop(reply.send(self.outcome())),
-                Waiter::CatchUp(reply) => drop(reply.send(if self.guard.is_open() {
-                    Ok(())
-                } else {
-                    Err(self.guard.paused().unwrap_or_else(|| "the initial sync is not complete".to_owned()))
-                })),
-            }
+            drop(reply.send(self.outcome()));
         }
     }
 
@@ -304,7 +291,7 @@ impl Worker {
         if !self.published || matches!(self.source, Source::Directory(..)) {
             return changes;
         }
-        for change in changes.into_iter() {
+        for change in changes {
             self.backlog.push(change, seen, is_listed);
         }
         Vec::new()
@@ -313,7 +300,9 @@ impl Worker {
     /// Reports findings, but keeps that of a repaired object until its new version is published.
     fn report_findings(&mut self, mut findings: Vec<(PathBuf, Vec<FileFinding>)>) {
         findings.retain(|(path, findings)| {
-            let must_wait = findings.is_empty() && finding_object(path).is_some_and(|id| self.backlog.contains(&id));
+            // The path of a finding from a cluster is `Kind/namespace/name`.
+            let must_wait = findings.is_empty()
+                && path.to_str().and_then(parse_object).is_some_and(|id| self.backlog.contains(&id));
             if must_wait {
                 self.resolved.insert(path.clone());
             } else {

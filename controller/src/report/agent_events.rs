@@ -82,18 +82,15 @@ impl Report {
             AgentEvent::Hello { session, uid, scalwsd_version } => {
                 // Reset the applied state: the agent may have a new volume.
                 let Agent { pod, last_health, .. } = std::mem::take(agent);
-                let last_seen_us = now_us;
-                let connected_us = now_us;
-                let has_stream = true;
                 *agent = Agent {
                     session,
                     uid,
                     scalwsd_version,
                     pod,
                     last_health,
-                    last_seen_us,
-                    connected_us,
-                    has_stream,
+                    last_seen_us: now_us,
+                    connected_us: now_us,
+                    has_stream: true,
                     ..Agent::default()
                 };
                 recount(applied_counts, previous, agent);

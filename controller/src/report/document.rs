@@ -15,7 +15,7 @@ use translate::{
 
 use super::gateway_status::StatusContext;
 use super::liveness::backend_status;
-use super::{FleetReport, MAX_LISTED, Report};
+use super::{MAX_LISTED, Report};
 use crate::fleets::Fleets;
 
 impl Report {
@@ -109,14 +109,11 @@ impl Report {
                 lag_us: agent.lag_us,
                 behind_us: fleet.behind_us(agent, now_us),
             });
-            let FleetReport { version, root, .. } = fleet;
-            let epoch = version.epoch;
-            let generation = version.generation;
             FleetStatus {
                 name: fleet_name.to_string(),
-                epoch,
-                generation,
-                root: root.clone(),
+                epoch: fleet.version.epoch,
+                generation: fleet.version.generation,
+                root: fleet.root.clone(),
                 rollout: self.rollout(fleet_name).cloned(),
                 agents: agents.collect(),
             }

@@ -43,9 +43,8 @@ impl Report {
         if self.objects.faults.contains(object) {
             let reason = if self.objects.active.contains_key(object) { FAULT } else { REJECTED };
             let message = "this object, or one that it refers to, crashed or hung the controller; it is quarantined \
-                 and \
-                           not served; edit it to retry, and please report this bug. After repeated crashes, edits and \
-                           other objects of this kind in the namespace are quarantined too, and retried after 30 min";
+                 and not served; edit it to retry, and please report this bug. After repeated crashes, edits and other \
+                 objects of this kind in the namespace are quarantined too, and retried after 30 min";
             events.push(Event { kind: EventType::Warning, reason: reason.to_owned(), message: message.to_owned() });
         }
         if object.kind() == ObjectKind::ProxyFleet
@@ -59,8 +58,7 @@ impl Report {
             && let Some(NotProvisioned::Failed(why)) = self.not_provisioned(object.key())
         {
             let reason = PROVISIONING_FAILED.to_owned();
-            let message = why.to_owned();
-            events.push(Event { kind: EventType::Warning, reason, message });
+            events.push(Event { kind: EventType::Warning, reason, message: why.to_owned() });
         }
         events.extend(self.endpoint_events(object));
         events.extend(self.certificates_of(object).filter_map(expired));

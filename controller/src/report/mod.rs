@@ -40,7 +40,7 @@ mod version_times;
 mod view;
 mod workload_pods;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use manifests::{FileFinding, display_path};
@@ -289,16 +289,5 @@ impl Report {
     /// Returns a fleet for modification.
     pub fn fleet_mut(&mut self, name: &FleetName) -> Option<&mut FleetReport> {
         self.proxies.edit().fleets.get_mut(name)
-    }
-
-    /// Records a publication that changed `objects`.
-    pub fn published(
-        &mut self,
-        name: &FleetName,
-        published: &push::fleet::Published,
-        now_us: u64,
-        objects: BTreeSet<ObjectId>,
-    ) {
-        self.proxies.edit().published(name, published, now_us, objects);
     }
 }

@@ -7,8 +7,8 @@ use translate::{FleetName, ObjectId};
 
 use super::agents::{self, Agent, ExpectedPods};
 use super::lag_history::LagHistory;
-use super::root_history;
 use super::version_times::VersionTimes;
+use super::{Report, root_history};
 use crate::fleets::declared::Workload;
 
 /// The number of generations kept in a fleet's history.
@@ -108,16 +108,18 @@ impl ProxyReport {
             }
         }
     }
+}
 
+impl Report {
     /// Records a publication that changed `objects`.
-    pub(super) fn published(
+    pub fn published(
         &mut self,
         name: &FleetName,
         published: &push::fleet::Published,
         now_us: u64,
         objects: BTreeSet<ObjectId>,
     ) {
-        let Some(fleet) = self.fleets.get_mut(name) else { return };
+        let Some(fleet) = self.fleet_mut(name) else { return };
         let grew = published.version > fleet.version;
         if published.version.epoch != fleet.version.epoch {
             // Generations restart in each epoch.

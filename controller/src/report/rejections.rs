@@ -5,7 +5,7 @@
 //! a member set, or single resources of a generation that they otherwise apply. Each rejection is logged, listed under
 //! `agents[].refused` in the status API and, if an object is at fault, reported as an Event on that object.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use proxy_api::admin::{NotLive, codes};
 use push::limits;
@@ -123,8 +123,7 @@ impl Report {
                 );
             }
         }
-        let now: BTreeSet<&String> = agent.not_live.keys().collect();
-        for resource in old.keys().filter(|resource| !now.contains(resource)) {
+        for resource in old.keys().filter(|resource| !agent.not_live.contains_key(*resource)) {
             tracing::info!(agent = agent_name, resource, "resource recovered or was removed");
         }
     }

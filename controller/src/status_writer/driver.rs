@@ -71,7 +71,7 @@ impl<'a> Driver<'a> {
                 self.plan.confirm_fleets(Timestamp::now());
                 touched = self.plan.fleets.keys().cloned().collect();
             }
-            for fleet in touched.into_iter() {
+            for fleet in touched {
                 self.check(&(fleet, Part::Status));
             }
             self.step(false, pending()).await;

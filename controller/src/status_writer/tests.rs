@@ -71,7 +71,8 @@ impl Fixture {
         let saved_counts = SavedCounts::new(directory.path(), directory.path());
         let (worker, handle) = Worker::new(cluster.unwrap(), settings, saved_counts, false, publisher.clone()).unwrap();
         std::thread::spawn(move || worker.run());
-        handle.catch_up().await.unwrap();
+        handle.rescan().await.unwrap();
+        assert!(publisher.fleets.is_published());
         let (term, role) = (Arc::new(Term::endless()), watch::Sender::new(Role::Leading));
         let (instance, namespaces, rate) = ("one".into(), Vec::new(), NonZeroU16::MAX);
         let (Publisher { report, fleets, .. }, metrics) =

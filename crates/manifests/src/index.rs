@@ -189,14 +189,14 @@ impl Index {
     }
 
     /// Replaces the set of directories that cannot be listed.
-    pub fn set_unreadable_directories(&mut self, directories: BTreeMap<PathBuf, Unreadable>) {
+    pub(crate) fn set_unreadable_directories(&mut self, directories: BTreeMap<PathBuf, Unreadable>) {
         let affected = self.unreadable.keys().chain(directories.keys());
         self.dirty_findings.extend(affected.map(|directory| FilePath::from(directory.as_path())));
         self.unreadable = directories;
     }
 
     /// Returns the indexed files that no longer exist, excluding those below an unreadable directory.
-    pub fn missing_files(&self, exists: impl Fn(&FilePath) -> bool) -> Vec<FilePath> {
+    pub(crate) fn missing_files(&self, exists: impl Fn(&FilePath) -> bool) -> Vec<FilePath> {
         let hidden = |path: &Path| self.unreadable.keys().any(|directory| path.starts_with(directory));
         self.paths.iter().filter(|path| !exists(path) && !hidden(path)).cloned().collect()
     }
@@ -209,7 +209,7 @@ impl Index {
     }
 
     /// Returns the files that are marked as deleted but not yet swept.
-    pub fn gone(&self) -> &BTreeSet<FilePath> {
+    pub(crate) fn gone(&self) -> &BTreeSet<FilePath> {
         &self.gone
     }
 
@@ -234,7 +234,7 @@ impl Index {
     }
 
     /// Returns all indexed files below a directory.
-    pub fn files_below(&self, directory: &Path) -> Vec<FilePath> {
+    pub(crate) fn files_below(&self, directory: &Path) -> Vec<FilePath> {
         self.paths.range(FilePath::from(directory)..).take_while(|path| path.starts_with(directory)).cloned().collect()
     }
 

@@ -57,6 +57,12 @@ struct Settling {
     last: Instant,
 }
 
+impl Settling {
+    fn deadline(self) -> Instant {
+        (self.last + SETTLE).min(self.first + SETTLE_MAX)
+    }
+}
+
 /// A watched manifest directory.
 #[derive(Debug)]
 pub struct Directory {
@@ -130,7 +136,7 @@ impl Directory {
 
     /// Returns when [`Directory::step`] must run even without an event.
     pub fn wake_at(&self) -> Option<Instant> {
-        let settle = self.settling.map(|s| (s.last + SETTLE).min(s.first + SETTLE_MAX));
+        let settle = self.settling.map(Settling::deadline);
         [settle, self.next_rescan].into_iter().flatten().min()
     }
 
@@ -189,7 +195,7 @@ impl Directory {
         let mut update = Update { observed: self.index.take_changes(), ..Update::default() };
         if rescan {
             self.list(now, &mut update);
-        } else if self.settling.is_some_and(|s| now >= s.last + SETTLE || now >= s.first + SETTLE_MAX) {
+        } else if self.settling.is_some_and(|settling| now >= settling.deadline()) {
             self.settle(now, &mut update);
         }
         update.findings.extend(self.take_findings());
@@ -233,7 +239,6 @@ impl Directory {
 
     /// Walks the whole directory and reads every file that may have changed.
     pub fn rescan(&mut self, now: Instant) -> Update {
-        self.settling = None;
         let walk = self.walk(Path::new(""));
         if walk.missing != self.missing {
             if walk.missing {

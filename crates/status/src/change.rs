@@ -14,7 +14,7 @@ pub struct ChangeRecord {
     pub object: String,
     /// Its `metadata.generation`, or 0 if it has none.
     pub generation: i64,
-    /// `created`, `updated`, `deleted`, or for a rollout `rolled out`, `rolled back` or `rejected`.
+    /// `created`, `updated`, `deleted`, `deletion paused`, or for a rollout `rolled out`, `rolled back` or `rejected`.
     pub action: String,
     /// The latest writer in `metadata.managedFields`. Empty for a deletion and without an API server.
     #[serde(skip_serializing_if = "String::is_empty")]

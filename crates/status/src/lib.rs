@@ -9,7 +9,7 @@
 //! | `GET /v1/owners` | a list of [`OwnerStatus`], which grows with the cluster |
 //! | `GET /v1/hosts/NAME` | [`Excerpts`], or 503 when they changed while they were read |
 //! | `GET /v1/routes?namespace=&q=&limit=` | [`Routes`] |
-//! | `GET /v1/history?fleet=&namespace=&host=&object=` | a list of [`ChangeRecord`] |
+//! | `GET /v1/history?fleet=&namespace=&host=&object=&limit=` | a list of [`ChangeRecord`] |
 //! | `POST /v1/diff` with a list of objects | [`Diff`], or 422 with a [`Failure`] |
 //! | `POST /v1/promote?fleet=` | a list of the fleets whose settings were released |
 //! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitResponse`]: 200 live, 408 timeout, 409 updates paused |

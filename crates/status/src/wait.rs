@@ -19,7 +19,7 @@ pub struct WaitRequest {
     /// Check only objects of these kinds, such as `Ingress`; empty means all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
-    /// Check only objects in this namespace. The wait still covers all fleets.
+    /// Check only objects in this namespace. Except in the tenant API, the wait still covers all fleets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// Check only objects with this name.
@@ -64,7 +64,8 @@ pub struct WaitResponse {
     /// good ones.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub rolled_back: BTreeMap<String, String>,
-    /// Set if the mass-deletion guard has paused updates, or a selected class or kind awaits confirmation.
+    /// Set if the mass-deletion guard has paused updates, or if a deleted class or CRD awaits confirmation and the
+    /// request names no namespace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paused: Option<Paused>,
 }

@@ -202,12 +202,8 @@ impl ClusterState {
         }
         if kind == ObjectKind::EndpointSlice
             && let Some(service) = self.slice(key).and_then(EndpointSlice::service)
-            && let Some(set) = self.slices_of.get_mut(&service)
         {
-            set.remove(key);
-            if set.is_empty() {
-                self.slices_of.remove(&service);
-            }
+            self.slices_of.remove_nested(&service, key);
         }
     }
 
@@ -315,7 +311,7 @@ impl ClusterState {
     }
 
     /// Returns the names of all Ingresses, sorted.
-    pub fn ingress_keys(&self) -> impl Iterator<Item = &NamespacedName> {
+    pub(crate) fn ingress_keys(&self) -> impl Iterator<Item = &NamespacedName> {
         self.ingresses.sorted().into_iter().map(|(key, _)| key)
     }
 

@@ -124,7 +124,7 @@ fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources
 }
 
 fn add_certificate(fleet: &mut FleetConfig, stages: &Stages, name: &CertificateName) {
-    let secret = NamespacedName::new(&name.namespace, &name.name);
+    let secret = certificate::secret_of(name);
     let Some(CertificateState::Usable(usable)) = stages.certificates.get(&secret) else { return };
     let resource = certificate::resource(name, usable);
     fleet.resources.insert(resource.id.clone(), resource);

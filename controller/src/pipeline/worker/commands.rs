@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde_json::{Value, json};
 use translate::objects::NO_TIME;
 
-use super::{Waiter, Worker};
+use super::Worker;
 use crate::pipeline::handle::{Command, DebugView};
 use crate::pipeline::safeguards::StoredState;
 use crate::source::Seen;
@@ -14,8 +14,7 @@ use crate::source::Seen;
 impl Worker {
     pub(super) fn handle(&mut self, command: Command) {
         match command {
-            Command::Rescan(reply) => self.waiting.push(Waiter::Scan(reply)),
-            Command::CatchUp(reply) => self.waiting.push(Waiter::CatchUp(reply)),
+            Command::Rescan(reply) => self.waiting.push(reply),
             Command::Apply(change) => self.queued.push(change),
             Command::RestoreOwnerTable(table, reply) => {
                 self.restore_owner_table(&table);
@@ -46,7 +45,7 @@ impl Worker {
                 let seen = Seen::at(Instant::now());
                 let immediate = self.enqueue(passed, seen, true);
                 self.publish(immediate, seen);
-                self.scanned.push((self.backlog.position(), Waiter::Scan(reply)));
+                self.scanned.push((self.backlog.position(), reply));
             }
             Command::Debug(view, reply) => {
                 let _ = reply.send(match view {

@@ -180,8 +180,7 @@ impl Account {
         self.refused.insert(key.clone(), bytes);
         Refusal::Reported(format!(
             "it takes {} KiB in the controller, and the objects of this kind in namespace {} have less than that left \
-             of \
-             their {} MiB; remove or shrink some, or raise the memory limit of the controller",
+             of their {} MiB; remove or shrink some, or raise the memory limit of the controller",
             bytes.div_ceil(1 << 10),
             key.namespace,
             limit >> 20

@@ -295,7 +295,7 @@ impl<T: Watched> Cache<T> {
         let Some(item) = item else { return };
         let (key, new) = self.next(item);
         self.pending_list.insert(key, new);
-        for (key, refusal) in displaced.into_iter() {
+        for (key, refusal) in displaced {
             self.displace(key, refusal);
         }
     }

@@ -52,11 +52,6 @@ impl Comparison {
         &self.version
     }
 
-    /// Returns whether the last page has arrived.
-    pub fn is_complete(&self) -> bool {
-        self.complete
-    }
-
     /// Returns whether the cache matches the complete list.
     pub fn agrees(&self) -> bool {
         self.complete && self.differences() == 0

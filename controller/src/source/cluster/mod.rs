@@ -40,5 +40,4 @@ pub use types::{Counts, Event, Moment, Output, Request, RequestId, State, Timing
 
 pub(crate) use args::parse_namespace;
 pub(crate) use kinds::{OWNED_KINDS, POD};
-pub(crate) use source::finding_object;
 pub(crate) use {parse::Decode, requests::Scope, watcher::Watcher};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -418,11 +418,4 @@ fn finding(kind: &'static str, key: &NamespacedName, why: Option<String>) -> (Pa
     let object = Some(reference(kind, key));
     let findings = why.map(|message| FileFinding { document: 0, line: 0, object, reason: UNREADABLE, message });
     (PathBuf::from(format!("{kind}/{key}")), findings.into_iter().collect())
-}
-
-/// Returns the object that the path of a [`finding`] stands for.
-pub(crate) fn finding_object(path: &Path) -> Option<ObjectId> {
-    let (kind, key) = path.to_str()?.split_once('/')?;
-    let (namespace, name) = key.split_once('/')?;
-    ObjectId::of(&reference(kind, &NamespacedName::new(namespace, name)))
 }

@@ -77,7 +77,7 @@ impl Fixture {
     /// Applies an object and waits until it is published.
     async fn apply(&self, object: Value) {
         self.api.with(|server| server.apply(now_ms(), object)).unwrap();
-        self.worker.catch_up().await.unwrap();
+        self.worker.rescan().await.unwrap();
     }
 
     fn status(&self, kind: &str, name: &str) -> Value {
@@ -243,7 +243,7 @@ async fn classes_listener_sets_and_policies_get_a_status_without_a_new_translati
     );
     let features = fixture.status("GatewayClass", "ours")["supportedFeatures"].clone();
     assert!(list(&features).contains(&json!({ "name": "HTTPRoute" })), "{features}");
-    fixture.worker.catch_up().await.unwrap();
+    fixture.worker.rescan().await.unwrap();
     assert!(objects().iter().all(|(id, object)| Arc::ptr_eq(object, &before[id])), "a status write was translated");
 }
 

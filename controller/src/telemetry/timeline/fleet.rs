@@ -106,7 +106,7 @@ impl FleetTimeline {
     /// Counts the agents with an unacknowledged push.
     pub(super) fn awaited(&self) -> usize {
         let mut sessions = BTreeSet::new();
-        for lane in Lane::ALL.into_iter() {
+        for lane in Lane::ALL {
             sessions.extend(self.lane(lane).awaited());
         }
         sessions.len()

@@ -384,7 +384,8 @@ async fn a_short_first_list_from_another_cluster_waits_for_confirmation() {
         .until("updates are paused", async |c| c.publisher.report.read(|report| report.objects().paused().is_some()))
         .await;
     assert!(!controller.publisher.fleets.is_published());
-    let paused = controller.worker.catch_up().await.unwrap_err();
+    let paused = controller.paused().await.unwrap();
+    assert!(!controller.publisher.fleets.is_published());
     assert!(paused.contains("the API server has only 3 of 23 ConfigMap objects"), "{paused}");
     controller.worker.confirm().await.unwrap();
     controller.ready().await;

@@ -119,9 +119,10 @@ impl Controller {
 
     /// Waits until everything that the API server has is published.
     pub(crate) async fn caught_up(&self) {
-        let caught_up = testkit::within(LIMIT, self.worker.catch_up()).await;
+        let caught_up = testkit::within(LIMIT, self.worker.rescan()).await;
         let states = || self.watches.all();
         caught_up.unwrap_or_else(|| panic!("never caught up: {:?}", states())).unwrap();
+        assert!(self.publisher.fleets.is_published());
     }
 
     /// Syncs with the API server and returns the reason if updates are paused.

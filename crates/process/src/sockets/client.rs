@@ -2,7 +2,6 @@
 
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -46,14 +45,6 @@ impl Client {
             (Response::Ok { .. }, None) => Err(KeeperError::unreachable("the response has no socket")),
             (Response::Error(error), _) => Err(error),
         }
-    }
-
-    /// Returns the listening socket for a TCP port.
-    ///
-    /// # Errors
-    /// See [`Client::listen`].
-    pub async fn listen_tcp(&mut self, port: u16) -> Result<TcpListener, KeeperError> {
-        self.listen(Transport::Tcp, port).await.map(TcpListener::from)
     }
 
     /// Releases a port. Close the socket first.

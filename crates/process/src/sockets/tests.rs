@@ -31,6 +31,12 @@ impl Fixture {
     }
 }
 
+impl Client {
+    async fn listen_tcp(&mut self, port: u16) -> Result<TcpListener, KeeperError> {
+        self.listen(Transport::Tcp, port).await.map(TcpListener::from)
+    }
+}
+
 const LONG: Duration = Duration::from_secs(3600);
 
 /// Waits until the keeper has exactly these ports open.

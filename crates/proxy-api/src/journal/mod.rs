@@ -17,7 +17,7 @@ pub use file::{Compacted, Compaction, JournalFile};
 pub use lines::Lines;
 pub use reader::{JournalChange, JournalError, JournalReader, Staged};
 pub use record::Record;
-pub use replay::{Accepted, Head, Outline, Replay, Stored};
+pub use replay::{Head, Outline, Replay, Stored};
 pub use restore::{RestoredConfig, RestoredMembers};
 pub use source::{Source, open_or_empty};
 pub use transactions::{Change, Corrupt, Put, Transaction};

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -37,23 +36,6 @@ impl Head {
     pub fn of(commit: &Commit) -> Head {
         Head { commit: commit.id, version: (commit.epoch, commit.generation), root: commit.root }
     }
-}
-
-/// The last accepted state of a journal, for `scalwsd`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Accepted {
-    /// The id of the journal.
-    pub journal: String,
-    /// The commit.
-    pub commit: u64,
-    /// Epoch and generation.
-    pub version: (u64, u64),
-    /// The root; the bodies were checked against it.
-    pub root: Digest,
-    /// Every resource.
-    pub resources: BTreeMap<Key, Bytes>,
-    /// The end offset of the transaction.
-    pub offset: u64,
 }
 
 /// The result of replaying a whole journal, with every accepted root verified.
@@ -99,38 +81,6 @@ impl Replay {
         let Some(corrupt) = self.corrupt else { return self };
         let Replay { highest_epoch, quarantined, .. } = self;
         Replay { highest_epoch, quarantined, corrupt: Some(corrupt), ..Replay::default() }
-    }
-
-    /// Replays a file, or returns `None` if it does not exist.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read.
-    pub fn read(path: &Path) -> io::Result<Option<Replay>> {
-        match std::fs::read(path) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-            text => Ok(Some(Replay::of(&text?))),
-        }
-    }
-
-    /// Returns the last accepted state in a file, if any.
-    ///
-    /// # Errors
-    /// Fails if the file exists but cannot be read.
-    pub fn accepted(path: &Path) -> io::Result<Option<Accepted>> {
-        Ok(Replay::read(path)?.and_then(|replay| replay.to_accepted()))
-    }
-
-    /// Returns the accepted state, if any.
-    pub fn to_accepted(&self) -> Option<Accepted> {
-        let head = self.head?;
-        Some(Accepted {
-            journal: self.journal.clone()?,
-            commit: head.commit,
-            version: head.version,
-            root: head.root,
-            resources: self.resources.iter().map(|(key, stored)| (key.clone(), stored.body.clone())).collect(),
-            offset: self.settled,
-        })
     }
 }
 

@@ -296,7 +296,7 @@ impl AgentSession {
                 self.config.fence(batch.epoch, out)?;
                 let updates = self.members.take_batch(batch)?;
                 out.reserve(updates.len());
-                for decoded in updates.into_iter() {
+                for decoded in updates {
                     self.decoded(decoded, local, out);
                 }
                 Ok(())

@@ -259,13 +259,6 @@ impl Fleet {
         (0..=u8::MAX).flat_map(|number| self.tree.entries(number, None))
     }
 
-    fn sorted(&self) -> Vec<(&Key, &Resource)> {
-        let mut all: Vec<_> = self.entries().map(|(key, _, resource)| (key, resource)).collect();
-        // The stable sort merges the sorted buckets.
-        all.sort_by_key(|(key, _)| *key);
-        all
-    }
-
     /// Returns the current state, as [`Fleet::publish`] does.
     pub fn published(&self) -> Published {
         Published {
@@ -362,7 +355,10 @@ impl Fleet {
 
     /// Iterates over all resources in key order. Sorts on every call.
     pub fn resources(&self) -> impl Iterator<Item = (&Key, &Bytes)> {
-        self.sorted().into_iter().map(|(key, resource)| (key, &resource.body))
+        let mut all: Vec<_> = self.entries().map(|(key, _, resource)| (key, &resource.body)).collect();
+        // The stable sort merges the sorted buckets.
+        all.sort_by_key(|(key, _)| *key);
+        all.into_iter()
     }
 
     /// Returns the names of the resources of one kind, without scanning other kinds.
@@ -397,12 +393,6 @@ impl Fleet {
         let refusals = self.refusals.entry(Arc::clone(agent)).or_default();
         refusals.of_version(scalwsd_version);
         refusals
-    }
-
-    /// Removes all state of an agent whose pod was deleted.
-    pub fn forget_agent(&mut self, agent: &str) {
-        self.refusals.remove(agent);
-        self.agent_left(agent);
     }
 
     /// Returns the admission limit.

@@ -76,11 +76,6 @@ impl Fleet {
         self.quarantined.desired.iter().filter(|(_, leaf)| requested(leaf)).map(|(key, _)| key.clone()).collect()
     }
 
-    /// Iterates over the desired resources that are quarantined and therefore block pushes.
-    pub fn quarantined(&self) -> impl Iterator<Item = (&Key, &Digest)> {
-        self.quarantined.desired.iter()
-    }
-
     /// Returns whether any leaf is quarantined.
     pub fn quarantines(&self) -> bool {
         !self.quarantined.leaves.is_empty()

@@ -235,10 +235,7 @@ impl ConfigLane {
         }
         match &mut self.state {
             State::InFlight(flight) => flight.next(now),
-            State::NeedBuckets => {
-                self.state = State::AwaitingBuckets(now + REQUEST_RETRY_MS);
-                Some(Message::SendBuckets(SendBuckets {}))
-            }
+            State::NeedBuckets => self.request_buckets(now),
             State::Idle => self.begin(now, fleet, members_ready, member_seq),
             State::Adopting(..) | State::AwaitingBuckets(_) => None,
         }

@@ -12,7 +12,7 @@ use crate::fleet::Fleet;
 use crate::limits;
 use crate::wire::{self, ProtocolError};
 
-/// Maximum length of a version, boot ID or state, in bytes.
+/// Maximum length of a version or state, in bytes.
 const MAX_FIELD_LEN: usize = 128;
 
 impl ServerSession {
@@ -137,8 +137,6 @@ fn facts(hello: Hello) -> Result<HelloFacts, ProtocolError> {
     };
     let served = hello.served.iter().take(limits::SERVED_ROOTS);
     Ok(HelloFacts {
-        boot_id: wire::truncate(hello.boot_id, MAX_FIELD_LEN),
-        schema_version: hello.schema_version,
         highest_epoch: hello.highest_epoch,
         applied,
         member_root: wire::digest(&hello.member_root)?,

@@ -127,11 +127,6 @@ impl ServerSession {
         self
     }
 
-    /// Returns the authenticated agent.
-    pub fn agent(&self) -> &Agent {
-        &self.agent
-    }
-
     /// Returns the version and root that the agent last acknowledged.
     pub fn applied(&self) -> Option<(Version, Digest)> {
         self.lanes.as_ref().and_then(|lanes| lanes.config.applied())
@@ -274,10 +269,8 @@ impl ServerSession {
             FromAgent::Applied(applied) => self.applied_message(applied, fleet),
             FromAgent::Refused(refused) => self.refused_message(now, refused, fleet),
             FromAgent::Resync(resync) => {
-                let empty;
                 let digests = if resync.bucket_digests.is_empty() {
-                    empty = proxy_api::Tree::default().bucket_digests().to_vec();
-                    empty
+                    proxy_api::Tree::default().bucket_digests().to_vec()
                 } else {
                     wire::buckets(&resync.bucket_digests)?
                 };

@@ -54,13 +54,9 @@ pub enum Input {
     Tick,
 }
 
-/// The contents of Hello. The agent's identity comes only from its certificate.
+/// What the controller uses of Hello. The agent's identity comes only from its certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HelloFacts {
-    /// A random ID that changes each time the agent starts.
-    pub boot_id: String,
-    /// The highest schema version that `scalwsd` supports.
-    pub schema_version: u32,
     /// The highest epoch that the agent has seen.
     pub highest_epoch: u64,
     /// The applied version and root, if any.

@@ -26,7 +26,7 @@ pub struct ExplainArguments {
     pub client_ip: IpAddr,
     /// Fleet that receives the request [default: the only fleet, or the only one that serves the host].
     #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
-    pub fleet: Option<(String, String)>,
+    pub fleet: Option<String>,
     /// Read this manifest directory instead of querying a controller.
     #[arg(long, group = "local")]
     pub dir: Option<PathBuf>,

@@ -374,7 +374,7 @@ pub struct JoinTokenArguments {
     pub uid: Option<String>,
     /// The fleet that the pod belongs to.
     #[arg(long, value_name = "NS/NAME", default_value = "scalws/default", value_parser = fleet)]
-    pub fleet: (String, String),
+    pub fleet: String,
     /// Token lifetime, such as `15m` or `30d`.
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = lifetime)]
     pub valid: Duration,
@@ -393,11 +393,11 @@ fn lifetime(text: &str) -> Result<Duration, String> {
     valid.ok_or_else(|| "expected a duration from 1s to 3650d, such as 15m, 24h or 30d".to_owned())
 }
 
-/// Parses `namespace/name`.
-fn fleet(text: &str) -> Result<(String, String), String> {
+/// Checks for the form `namespace/name`.
+fn fleet(text: &str) -> Result<String, String> {
     match text.split_once('/') {
         Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() && !name.contains('/') => {
-            Ok((namespace.to_owned(), name.to_owned()))
+            Ok(text.to_owned())
         }
         _ => Err("expected NAMESPACE/NAME, such as scalws/default".to_owned()),
     }
@@ -432,7 +432,7 @@ mod tests {
         for bad in ["", "0s", "5", "h", "-1h", "3651d", "99999999999999999999d", "1x"] {
             assert!(lifetime(bad).is_err(), "{bad}");
         }
-        assert_eq!(fleet("a/b"), Ok(("a".to_owned(), "b".to_owned())));
+        assert_eq!(fleet("a/b"), Ok("a/b".to_owned()));
         for bad in ["", "a", "/", "a/", "/b", "a/b/c"] {
             assert!(fleet(bad).unwrap_err().contains("NAMESPACE/NAME"), "{bad}");
         }

@@ -110,7 +110,7 @@ pub struct AgentsArguments {
     pub namespaces: Namespaces,
     /// Show only this fleet.
     #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
-    pub fleet: Option<(String, String)>,
+    pub fleet: Option<String>,
     /// Show only agents on this node.
     #[arg(long, value_name = "NAME")]
     pub node: Option<String>,
@@ -130,7 +130,7 @@ pub struct HostsArguments {
     pub namespace: Option<String>,
     /// Show only this fleet.
     #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
-    pub fleet: Option<(String, String)>,
+    pub fleet: Option<String>,
     /// Print a tenancy.domains block for the ProxyFleet that assigns each host to the namespaces that have it now.
     #[arg(long, conflicts_with_all = ["output", "namespace"])]
     pub pin: bool,
@@ -215,7 +215,7 @@ pub struct HistoryArguments {
     pub host: Option<String>,
     /// Show only the changes of this fleet.
     #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
-    pub fleet: Option<(String, String)>,
+    pub fleet: Option<String>,
     /// Show the latest N changes.
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub limit: usize,
@@ -249,7 +249,7 @@ pub struct DiffArguments {
 pub struct PromoteArguments {
     /// The fleet. Required if several have settings to promote.
     #[arg(long, value_name = "NS/NAME", value_parser = fleet)]
-    pub fleet: Option<(String, String)>,
+    pub fleet: Option<String>,
     /// The controller to query.
     #[command(flatten)]
     pub target: TargetArguments,

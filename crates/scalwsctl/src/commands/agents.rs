@@ -14,9 +14,8 @@ use crate::output::{Paint, format_duration, sanitize, show};
 pub(super) async fn run(target: &Target, arguments: &AgentsArguments) -> Result<u8> {
     let mut fleets = Controller::announced(target.clone()).with_retries(Controller::overview).await?.fleets;
     let all = fleets.iter().map(|fleet| fleet.name.as_str()).collect::<Vec<_>>().join(", ");
-    let only = arguments.fleet.as_ref().map(|(namespace, name)| format!("{namespace}/{name}"));
     fleets.retain(|fleet| {
-        arguments.namespaces.covers(&fleet.name) && only.as_ref().is_none_or(|only| *only == fleet.name)
+        arguments.namespaces.covers(&fleet.name) && arguments.fleet.as_ref().is_none_or(|only| *only == fleet.name)
     });
     ensure!(!fleets.is_empty(), "no such fleet; available fleets: {all}");
     if let Some(node) = &arguments.node {

@@ -151,7 +151,7 @@ fn key_of(object: &Value) -> Option<(ObjectKind, &str, &str)> {
     Some((kind, if kind.is_namespaced() { namespace } else { "" }, text(&object["metadata"]["name"])))
 }
 
-fn group_of(api_version: &str) -> &str {
+pub(super) fn group_of(api_version: &str) -> &str {
     api_version.rsplit_once('/').map_or("", |(group, _)| group)
 }
 

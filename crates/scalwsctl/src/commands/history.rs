@@ -28,7 +28,7 @@ pub(super) async fn run(target: &Target, arguments: &HistoryArguments) -> Result
         }
     }
     query.extend(arguments.host.clone().map(|host| ("host", host)));
-    query.extend(arguments.fleet.as_ref().map(|(namespace, name)| ("fleet", format!("{namespace}/{name}"))));
+    query.extend(arguments.fleet.clone().map(|fleet| ("fleet", fleet)));
     let object = query.iter().find(|(key, _)| *key == "object").map(|(_, object)| status::namespace_of(object));
     let mut controller = Controller::announced(target.clone()).or_tenant(object.or(arguments.namespace.as_deref()));
     let changes = controller.with_retries(async |at| fetch(at, &query).await).await?;

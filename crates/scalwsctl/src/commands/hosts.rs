@@ -16,9 +16,9 @@ const WAITING_MAX: usize = 3;
 
 pub(super) async fn run(target: &Target, arguments: &HostsArguments) -> Result<u8> {
     let mut hosts = Controller::announced(target.clone()).with_retries(Controller::owners).await?;
-    if let Some((namespace, name)) = &arguments.fleet {
-        hosts.retain(|host| host.fleet == format!("{namespace}/{name}"));
-        ensure!(!hosts.is_empty(), "fleet {namespace}/{name} does not exist, or no object claims a host of it");
+    if let Some(fleet) = &arguments.fleet {
+        hosts.retain(|host| host.fleet == *fleet);
+        ensure!(!hosts.is_empty(), "fleet {fleet} does not exist, or no object claims a host of it");
     }
     if let Some(namespace) = &arguments.namespace {
         hosts.retain(|host| involves(host, namespace));
@@ -35,7 +35,7 @@ pub(super) async fn run(target: &Target, arguments: &HostsArguments) -> Result<u
 
 fn involves(host: &OwnerStatus, namespace: &str) -> bool {
     host.owner.iter().chain(&host.shared_with).any(|own| own == namespace)
-        || host.waiting.iter().any(|object| object.split('/').nth(1) == Some(namespace))
+        || host.waiting.iter().any(|object| status::namespace_of(object) == namespace)
 }
 
 fn render(hosts: &[OwnerStatus], wide: bool, paint: Paint) -> String {

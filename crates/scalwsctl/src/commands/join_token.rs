@@ -33,7 +33,7 @@ fn token(arguments: &JoinTokenArguments, now: SystemTime) -> anyhow::Result<Zero
         let error = anyhow::Error::from(error);
         if missing { error.context("no CA found (create one with `scalwsctl ca init DIR`)") } else { error }
     })?;
-    let (namespace, name) = &arguments.fleet;
+    let (namespace, name) = arguments.fleet.split_once('/').unwrap_or_default();
     let uid = arguments.uid.as_deref().unwrap_or(&arguments.pod);
     let agent = AgentIdentity::new(FleetId::new(namespace, name), &arguments.pod, uid)
         .ok()
@@ -64,7 +64,7 @@ mod tests {
             ca_dir: dir.path().to_owned(),
             pod: "proxy-0".to_owned(),
             uid: None,
-            fleet: ("scalws".to_owned(), "default".to_owned()),
+            fleet: "scalws/default".to_owned(),
             valid: Duration::from_secs(60),
         };
         let message = format!("{:#}", token(&arguments, now).unwrap_err());

@@ -12,7 +12,7 @@ use crate::output::{print_error, print_out, sanitize};
 pub(super) async fn run(target: &Target, arguments: &PromoteArguments) -> Result<u8> {
     let mut controller = Controller::announced(target.clone());
     let mut fleets = controller.with_retries(Controller::overview).await?.fleets;
-    let wanted = arguments.fleet.as_ref().map(|(namespace, name)| format!("{namespace}/{name}"));
+    let wanted = arguments.fleet.clone();
     if let Some(wanted) = &wanted {
         fleets.retain(|fleet| fleet.name == *wanted);
         ensure!(!fleets.is_empty(), "fleet {wanted} does not exist");

@@ -124,8 +124,7 @@ pub(super) fn allow_login_services(inventory: &Inventory, nginx: &Nginx, plan: &
         return;
     }
     let question = "Ingresses name a server in auth-url that is outside their namespace and may have a private \
-         address. \
-                    The values let every namespace send any request to it. Are all of these shared login services?";
+         address. The values let every namespace send any request to it. Are all of these shared login services?";
     let no = "The Ingresses that use another server fail, unless it is public";
     plan.decisions.push(permission("login-services", "subrequestTargets", question, affects, no));
 }
@@ -267,7 +266,7 @@ fn backend_tls(report: &Report, prefix: &str) -> Option<Decision> {
     });
     let affects = Vec::from_iter(objects.map(|object| object.reference.clone()));
     affects.first()?;
-    let mut namespaces: BTreeSet<&str> = affects.iter().filter_map(|reference| reference.split('/').nth(1)).collect();
+    let mut namespaces: BTreeSet<&str> = affects.iter().map(|reference| status::namespace_of(reference)).collect();
     let allowed = report.values["fleet"]["settings"]["tenancy"]["unverifiedBackends"].as_array();
     namespaces.extend(allowed.into_iter().flatten().filter_map(Value::as_str));
     let question = "ingress-nginx accepted any certificate from HTTPS backends. ScalWS verifies it, so requests fail \

@@ -137,8 +137,7 @@ pub(super) const PER_INGRESS: [PerIngress; 9] = [
     PerIngress {
         name: "exempt-paths",
         text: "noAuthPaths and ingress.noRedirectPaths do not exempt a path that is rewritten, is a regular \
-             expression, or \
-         also matches non-exempt paths",
+             expression, or also matches non-exempt paths",
         applies: |ingress, all| {
             ingress.locations().any(|at| {
                 let mut rests =

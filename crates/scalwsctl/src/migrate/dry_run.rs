@@ -145,7 +145,7 @@ pub(super) fn cluster_state(
         if !plan.replaced.contains_key(ingress.key()) {
             put(Object::Ingress(moved));
         }
-        for (id, need) in references(ingress).into_iter() {
+        for (id, need) in references(ingress) {
             needs.entry(id).or_default().extend([need]);
         }
     }

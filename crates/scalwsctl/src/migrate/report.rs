@@ -140,7 +140,7 @@ impl Report {
     }
 
     pub(super) fn keep_namespace(&mut self, namespace: &str) {
-        let is_in_it = |reference: &String| reference.split('/').nth(1) == Some(namespace);
+        let is_in_it = |reference: &String| status::namespace_of(reference) == namespace;
         self.objects.retain(|object| is_in_it(&object.reference));
         self.decisions.retain(|decision| decision.affects.is_empty() || decision.affects.iter().any(is_in_it));
         self.count();

@@ -170,8 +170,7 @@ impl Converter {
         if all_headers || (address && !proxy_protocol) {
             if trusts_all {
                 let why = "ingress-nginx trusted every client (proxy-real-ip-cidr 0.0.0.0/0), so any client could \
-                     bypass \
-                 an allow list";
+                     bypass an allow list";
                 let fix = "to the CIDRs of your load balancers; until then the peer's address is the client address";
                 self.ask(NeedsDecision, key, TRUSTED, format!("{why}; set {TRUSTED} {fix}"));
             } else {
@@ -354,8 +353,8 @@ impl Converter {
             if let Some(secret) = named(&name, namespace).filter(|secret| &*secret.namespace != namespace) {
                 let message = format!(
                     "now {path}; proxies serve a self-signed certificate until a ReferenceGrant in {0} allows it \
-                     (--write \
-                     creates one for a fleet in {1}; it needs the Gateway API's CRD). Keep namespace {0} and the Secret",
+                     (--write creates one for a fleet in {1}; it needs the Gateway API's CRD). Keep namespace {0} and \
+                     the Secret",
                     secret.namespace, namespace
                 );
                 self.remark(Differs, flag, message);

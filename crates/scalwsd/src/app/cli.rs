@@ -1,10 +1,12 @@
 //! Defines the command line.
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::PossibleValuesParser;
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::error::ErrorKind;
+use clap::{Arg, Args, Parser, Subcommand, ValueEnum};
 use http::{HeaderName, header};
 use redis::ConnectionInfo;
 
@@ -96,7 +98,8 @@ pub(super) struct Common {
 #[derive(Clone, Debug, Args)]
 pub(super) struct StoreArgs {
     /// Valkey or Redis for fleet-wide rate limits: `rediss://[USER@]HOST[:PORT][/DATABASE]`, or `redis://` without TLS.
-    #[arg(long, value_name = "URL", env = "SCALWS_RATE_LIMIT_STORE", hide_env_values = true, value_parser = store_url)]
+    #[arg(long, value_name = "URL", env = "SCALWS_RATE_LIMIT_STORE", hide_env_values = true)]
+    #[arg(value_parser = StoreUrlParser)]
     rate_limit_store: Option<ConnectionInfo>,
     /// File with the password of that store.
     #[arg(long, value_name = "FILE", env = "SCALWS_RATE_LIMIT_PASSWORD_FILE")]
@@ -181,8 +184,19 @@ pub(super) struct Check {
     pub skip: Vec<String>,
 }
 
-fn store_url(text: &str) -> Result<ConnectionInfo, &'static str> {
-    text.parse().map_err(|_| "expected rediss://[USER@]HOST[:PORT][/DATABASE], or redis:// without TLS")
+/// Parses the URL of the store. With a plain function, clap would quote an invalid URL, including its password.
+#[derive(Clone)]
+struct StoreUrlParser;
+
+impl TypedValueParser for StoreUrlParser {
+    type Value = ConnectionInfo;
+
+    fn parse_ref(&self, command: &clap::Command, _: Option<&Arg>, url: &OsStr) -> Result<ConnectionInfo, clap::Error> {
+        let message = "invalid value for '--rate-limit-store <URL>': expected rediss://[USER@]HOST[:PORT][/DATABASE], \
+                       or redis:// without TLS";
+        let server = url.to_str().and_then(|url| url.parse().ok());
+        server.ok_or_else(|| command.clone().error(ErrorKind::ValueValidation, message))
+    }
 }
 
 fn logged_header(text: &str) -> Result<HeaderName, String> {

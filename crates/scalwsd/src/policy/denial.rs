@@ -22,7 +22,7 @@ pub struct Denial {
 
 impl From<OverBudget> for Denial {
     fn from(error: OverBudget) -> Denial {
-        Denial::new(Reason::RegexBudget, StatusCode::BAD_REQUEST, error.to_string())
+        EarlyResponse::OverBudget(error).into()
     }
 }
 

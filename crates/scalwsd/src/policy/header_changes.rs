@@ -7,7 +7,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use proxy_api::admin::codes;
 use router::RequestInfo;
 
-use crate::protocol::headers::HeaderEdits;
+use crate::protocol::headers::{HeaderEdits, parse_name};
 use crate::resource::{Fault, Keys};
 
 /// The statuses to which nginx's `add_header` applies without `always`.
@@ -85,7 +85,7 @@ pub(super) fn header_value(info: &RequestInfo<'_>, template: &Template) -> Optio
 /// Parses the name of a header that is not reserved for the proxy.
 pub(super) fn changeable_name(name: &str) -> Result<HeaderName, Fault> {
     config::text::changeable_header(name).map_err(Fault::invalid)?;
-    HeaderName::try_from(name).map_err(|_| Fault::invalid(format!("{name:?} is not a valid header name")))
+    parse_name(name).map_err(Fault::invalid)
 }
 
 /// Reads the file of header templates that `field` refers to.

@@ -5,7 +5,7 @@ use http::Response;
 use http::header::{HeaderName, HeaderValue, SERVER, STRICT_TRANSPORT_SECURITY};
 use router::{Networks, TrustedProxies};
 
-use crate::protocol::headers::{ForwardingOptions, HeaderEdits};
+use crate::protocol::headers::{ForwardingOptions, HeaderEdits, parse_name};
 
 /// The runtime form of [`config::ListenerOptions`].
 #[derive(Debug, Default)]
@@ -38,8 +38,7 @@ impl ListenerOptions {
     pub fn build(options: &config::ListenerOptions) -> Result<ListenerOptions, String> {
         let hsts = options.hsts.as_deref().map(HeaderValue::from_str).transpose();
         let computed = |headers: &[(String, Template)]| -> Result<Vec<_>, String> {
-            let parse = |name: &str| name.parse().map_err(|_| format!("{name:?} is not a valid header name"));
-            headers.iter().map(|(name, value)| Ok((parse(name)?, value.clone()))).collect()
+            headers.iter().map(|(name, value)| Ok((parse_name(name)?, value.clone()))).collect()
         };
         Ok(ListenerOptions {
             computed_request_headers: computed(&options.computed_request_headers)?,

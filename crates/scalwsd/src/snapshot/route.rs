@@ -45,7 +45,7 @@ impl Route {
         if let Action::Forward(forward) = &self.action { forward.compression() } else { None }
     }
 
-    /// Returns the Services that the route can forward HTTP requests to.
+    /// Returns the Services that the route can forward requests or streams to.
     pub(crate) fn services(&self) -> impl Iterator<Item = &Arc<str>> {
         let stream = if let Action::Stream(stream) = &self.action { Some(stream) } else { None };
         self.pools().chain(stream.into_iter().flat_map(|stream| stream.shares.pools())).map(|pool| &pool.service)

@@ -129,6 +129,13 @@ pub(super) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     rest.is_empty().then_some(certificate)
 }
 
+/// Returns whether `now` is within the validity period of a certificate.
+pub(crate) fn is_valid_at(certificate: &X509Certificate<'_>, now: UnixTime) -> bool {
+    let validity = certificate.validity();
+    let period = validity.not_before.timestamp()..=validity.not_after.timestamp();
+    i64::try_from(now.as_secs()).is_ok_and(|now| period.contains(&now))
+}
+
 /// Returns whether a root may sign certificates. As in OpenSSL, one without basic constraints must be version 1 or have
 /// the key usage `keyCertSign`.
 pub(super) fn may_issue(root: &X509Certificate<'_>) -> bool {

@@ -7,7 +7,7 @@ use webpki::RawPublicKeyEntity;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::x509::X509Version;
 
-use super::ca_bundle::{CaBundle, may_issue, parse};
+use super::ca_bundle::{CaBundle, is_valid_at, may_issue, parse};
 
 /// Verifies a client's leaf certificate. The error is the reason for the access log.
 pub(super) fn verify(bundle: &CaBundle, der: &CertificateDer<'_>, now: UnixTime) -> Result<(), &'static str> {
@@ -19,7 +19,7 @@ pub(super) fn verify(bundle: &CaBundle, der: &CertificateDer<'_>, now: UnixTime)
     if bundle.has_crl() {
         return Err("with a revocation list, a certificate must be X.509 version 3 without CA:TRUE");
     }
-    if !is_valid(&leaf, now) {
+    if !is_valid_at(&leaf, now) {
         return Err("certificate has expired or is not yet valid");
     }
     if is_root {
@@ -34,16 +34,11 @@ pub(super) fn verify(bundle: &CaBundle, der: &CertificateDer<'_>, now: UnixTime)
     let roots =
         bundle.roots().filter(|(anchor, _)| anchor.name_constraints.is_none() && issuer.ends_with(&anchor.subject));
     let mut roots = roots.filter_map(|(_, root)| parse(root)).filter(|root| root.subject().as_raw() == issuer);
-    if roots.any(|root| is_valid(&root, now) && may_issue(&root) && has_signed(&root, &leaf, bundle.algorithms.all)) {
+    if roots.any(|root| is_valid_at(&root, now) && may_issue(&root) && has_signed(&root, &leaf, bundle.algorithms.all))
+    {
         return Ok(());
     }
     Err("certificate is X.509 version 1 and not issued directly by a valid root without name constraints")
-}
-
-fn is_valid(certificate: &X509Certificate<'_>, now: UnixTime) -> bool {
-    let validity = certificate.validity();
-    let period = validity.not_before.timestamp()..=validity.not_after.timestamp();
-    i64::try_from(now.as_secs()).is_ok_and(|now| period.contains(&now))
 }
 
 /// An absent extension allows every use (RFC 5280 sections 4.2.1.3 and 4.2.1.12).

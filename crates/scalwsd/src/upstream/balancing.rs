@@ -150,7 +150,7 @@ mod tests {
     }
 
     fn members(count: usize, hints: &[&[usize]]) -> Arc<MemberList> {
-        let targets = Targets::empty();
+        let targets = Targets::default();
         let hints: Vec<Vec<_>> = hints.iter().map(|hint| hint.iter().copied().map(address).collect()).collect();
         targets.set_with_hints((0..count).map(address).collect(), &hints);
         Arc::clone(&targets.load())

@@ -83,7 +83,7 @@ impl Pool {
         header: Option<&ProxyHeader>,
         request: &Charge,
     ) -> Result<Sender, ConnectError> {
-        let budget = &self.account.buffers.budget;
+        let budget = self.budget();
         let charge = budget.pin(Cost::DESCRIPTOR);
         charge.set_namespace(self.id);
         budget.pace().await;

@@ -37,7 +37,7 @@ pub enum ConnectError {
     /// The connect timeout expired.
     #[error("connecting to {address} timed out after {ms} ms")]
     TimedOut {
-        /// Returns the member.
+        /// The member's address.
         address: SocketAddr,
         /// The timeout in milliseconds.
         ms: u64,
@@ -45,7 +45,7 @@ pub enum ConnectError {
     /// The connection was refused or the member is unreachable.
     #[error("failed to connect to {address}: {why}")]
     Refused {
-        /// Returns the member.
+        /// The member's address.
         address: SocketAddr,
         /// The underlying error.
         why: String,
@@ -53,7 +53,7 @@ pub enum ConnectError {
     /// The TLS handshake failed.
     #[error("TLS handshake with {address} (server name {name}) failed: {why}")]
     Tls {
-        /// Returns the member.
+        /// The member's address.
         address: SocketAddr,
         /// The name that its certificate must cover.
         name: String,

@@ -87,11 +87,6 @@ impl MemberList {
 }
 
 impl Targets {
-    /// Creates an empty set of targets.
-    pub fn empty() -> Arc<Targets> {
-        Arc::default()
-    }
-
     /// Creates targets for a `host:port` that is not resolved yet.
     pub(crate) fn for_dns_name(authority: String) -> Arc<Targets> {
         let lookup = Box::new(Lookup { authority, tried: SetOnce::new() });
@@ -177,7 +172,7 @@ struct Inner {
     tcp_timeout: Option<Duration>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Set {
     /// The members as received, sorted and space-separated. `None` if the set is only referenced by a pool.
     stored: Option<Box<str>>,
@@ -198,7 +193,7 @@ pub enum MembersError {
     Address {
         /// The set.
         set: String,
-        /// Returns the member.
+        /// The invalid member.
         member: String,
     },
     /// The patch's base does not match the current digest, which is included.
@@ -227,7 +222,7 @@ impl Members {
     /// Returns the targets of a set for a pool that is being loaded. They are empty until the set exists.
     pub fn targets(&self, name: &str) -> Arc<Targets> {
         let mut inner = self.lock();
-        let set = inner.sets.entry(name.into()).or_insert_with(|| Set { stored: None, targets: Targets::empty() });
+        let set = inner.sets.entry(name.into()).or_default();
         set.targets.pools.fetch_add(1, Ordering::Relaxed);
         Arc::clone(&set.targets)
     }
@@ -361,7 +356,7 @@ impl Inner {
         let addresses = parse_addresses(&name, &stored.members)?;
         // Share the allocation of the name.
         let name = self.sets.get_key_value(&name).map_or(name, |(shared, _)| Arc::clone(shared));
-        let set = self.sets.entry(Arc::clone(&name)).or_insert_with(|| Set { stored: None, targets: Targets::empty() });
+        let set = self.sets.entry(Arc::clone(&name)).or_default();
         set.stored = Some(stored.members.join(" ").into());
         known.replace(&name, &set.targets.addresses(), &addresses);
         self.publish(&name, addresses);

@@ -29,7 +29,7 @@ use crate::budget::{self, BackendId, Cost, TlsRole};
 use crate::protocol::headers::subrequest::ALPN_MARK;
 use crate::protocol::socket::Socket;
 use crate::resource::{Fault, Keys};
-use crate::tls::ca_bundle::CaBundle;
+use crate::tls::ca_bundle::{CaBundle, is_valid_at};
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
@@ -194,13 +194,6 @@ fn has_name(leaf: &CertificateDer<'_>, parsed: &ParsedCertificate<'_>, wanted: &
     }
 }
 
-fn is_valid_at(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
-    let Ok((_, parsed)) = x509_parser::parse_x509_certificate(certificate) else { return false };
-    let from = parsed.validity().not_before.timestamp();
-    let to = parsed.validity().not_after.timestamp();
-    i64::try_from(now.as_secs()).is_ok_and(|now| (from..=to).contains(&now))
-}
-
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
@@ -217,7 +210,8 @@ impl ServerCertVerifier for Verifier {
             }
             Roots::Custom(ca_bundle) => {
                 // Self-signed certificates usually have CA:TRUE, which webpki rejects for a leaf.
-                if !(ca_bundle.pins(leaf) && is_valid_at(leaf, now)) {
+                let is_valid = || x509_parser::parse_x509_certificate(leaf).is_ok_and(|(_, it)| is_valid_at(&it, now));
+                if !(ca_bundle.pins(leaf) && is_valid()) {
                     let chain: Vec<_> = std::iter::once(leaf).chain(intermediates).cloned().collect();
                     let verified = ca_bundle.verify(&chain, KeyUsage::server_auth(), self.depth, now);
                     verified.map_err(|why| CertificateError::Other(OtherError(Arc::new(why))))?;

@@ -539,6 +539,21 @@ fn a_process_leaves_no_core_and_cannot_be_traced() {
 }
 
 #[test]
+fn an_invalid_rate_limit_store_url_is_not_printed() {
+    let url = "rediss://user:hunter2@store.example:port";
+    for mode in [&["--config", "scalws.yaml"][..], &["run", "--volume", "volume"]] {
+        let with_flag = scalwsd(mode).args(["--rate-limit-store", url]).output().unwrap();
+        let with_variable = scalwsd(mode).env("SCALWS_RATE_LIMIT_STORE", url).output().unwrap();
+        for output in [with_flag, with_variable] {
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert_eq!(output.status.code(), Some(2), "{text}");
+            assert!(text.contains("--rate-limit-store") && text.contains("expected rediss://"), "{text}");
+            assert!(!text.contains("hunter2"), "{text}");
+        }
+    }
+}
+
+#[test]
 fn help_shows_examples() {
     let output = scalwsd(&["--help"]).output().unwrap();
     let help = String::from_utf8(output.stdout).unwrap();

@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 
 use super::Engine;
 use crate::cluster::DEFAULT_CLASS;
+use crate::gateway::parent::gateway_of;
+use crate::gateway::route;
 use crate::ingress::class::{ClassChoice, choice};
 use crate::model::{Draft, GatewayStatus, ParentDraft};
 use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId, ObjectKind, ObjectMeta};
@@ -95,9 +97,7 @@ impl Engine {
             }
             Some(GatewayStatus::Gateway { .. } | GatewayStatus::ListenerSet { .. }) => Some(has_listed_class(id)),
             Some(GatewayStatus::Route(parents)) => Some(parents.iter().all(|ParentDraft { reference, .. }| {
-                let kind = reference.kind.as_deref().and_then(ObjectKind::parse).unwrap_or(ObjectKind::Gateway);
-                let namespace = reference.namespace.as_deref().unwrap_or(&id.key().namespace);
-                has_listed_class(&ObjectId::new(kind, NamespacedName::new(namespace, &reference.name)))
+                route::parent_id(&id.key().namespace, reference).is_some_and(|parent| has_listed_class(&parent))
             })),
             _ => None,
         }
@@ -106,11 +106,7 @@ impl Engine {
     fn gateway_class_of(&self, parent: &ObjectId) -> Option<&str> {
         match &self.cluster.gateway_object(parent)?.spec {
             GatewayObjectSpec::Gateway(spec) => Some(&spec.gateway_class_name),
-            GatewayObjectSpec::ListenerSet(spec) => {
-                let namespace = spec.parent_ref.namespace.as_deref().unwrap_or(&parent.key().namespace);
-                let gateway = NamespacedName::new(namespace, &spec.parent_ref.name);
-                self.gateway_class_of(&ObjectId::new(ObjectKind::Gateway, gateway))
-            }
+            GatewayObjectSpec::ListenerSet(spec) => self.gateway_class_of(&gateway_of(&parent.key().namespace, spec)?),
             _ => None,
         }
     }

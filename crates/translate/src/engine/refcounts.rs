@@ -115,7 +115,7 @@ impl RefCounts {
     }
 
     pub(crate) fn certificate(&mut self, fleet: &FleetName, certificate: &CertificateName, add: bool) {
-        let secret = NamespacedName::new(&certificate.namespace, &certificate.name);
+        let secret = certificate::secret_of(certificate);
         let key = (certificate.clone(), fleet.clone());
         count(&mut self.certificates, &mut self.stale_certificates, &secret, key, add);
     }
@@ -176,7 +176,7 @@ impl RefCounts {
 
     fn flush_certificate(&mut self, key: &(CertificateName, FleetName), stages: &Stages, ledger: &mut Ledger) {
         let (certificate, fleet) = key;
-        let secret = NamespacedName::new(&certificate.namespace, &certificate.name);
+        let secret = certificate::secret_of(certificate);
         let usable = match stages.certificates.get(&secret) {
             Some(CertificateState::Usable(usable)) if is_referenced(&self.certificates, &secret, key) => Some(usable),
             _ => None,

@@ -17,7 +17,7 @@ impl ClusterState {
     }
 
     /// Returns the addresses of one fleet, or `None` if it has neither a ProxyFleet nor a Gateway.
-    pub fn fleet_addresses(&self, name: &FleetName) -> Option<Addresses> {
+    pub(crate) fn fleet_addresses(&self, name: &FleetName) -> Option<Addresses> {
         if !name.is_of_gateway() {
             return self.proxy_fleet(name).map(|fleet| self.addresses_of(fleet));
         }

@@ -22,8 +22,7 @@ use crate::gateway::fleet::{FleetPorts, GatewayFleet};
 use crate::gateway::{self, placement};
 use crate::ingress::class;
 use crate::ingress::rules::{FleetView, Rules};
-use crate::model::HostKey;
-use crate::model::{Condition, Draft, Finding, Served, reasons};
+use crate::model::{Condition, Draft, Finding, HostKey, Served, reasons};
 use crate::objects::{
     FleetListener, FleetProtocol, FleetTemplate, NamespacedName, Object, ObjectId, ObjectKind, ProxyFleet, Workload,
     WorkloadKind,

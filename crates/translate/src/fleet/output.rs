@@ -12,7 +12,7 @@ use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reasons};
 use crate::objects::{FleetProtocol, NamespacedName, ObjectKind, ProxyFleet};
-use crate::references::certificate::CertificateState;
+use crate::references::certificate::{self, CertificateState};
 use crate::references::grant::Referrer;
 use crate::references::pool;
 
@@ -108,7 +108,7 @@ impl Builder<'_> {
                 (reasons::CERTIFICATE_INVALID, format!("Secret {secret} is invalid: {why}"))
             }
             Ok(CertificateState::Usable(_)) => {
-                let name = CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() };
+                let name = certificate::name_of(&secret);
                 self.shared.certificate(name.clone());
                 return Some(name);
             }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use crate::cluster::FleetName;
 use crate::model::{Condition, Draft, Finding, GatewayDraft, GatewayStatus, Served, Severity, reasons};
-use crate::objects::FINDINGS_MAX;
-use crate::objects::{QUARANTINED, WHOLE_SPEC};
+use crate::objects::{FINDINGS_MAX, QUARANTINED, WHOLE_SPEC};
 
 /// Why a part of an object is not served.
 #[derive(Clone, Debug, PartialEq, Eq)]

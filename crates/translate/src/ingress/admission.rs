@@ -66,8 +66,7 @@ fn references(parsed: &Parsed) -> impl Iterator<Item = ObjectId> {
         .chain(access.client_certificates.iter().map(|wanted| &wanted.secret))
         .chain(upstream.tls.iter().flat_map(|tls| &tls.secret));
     let config_maps = access.external.iter().flat_map(|external| &external.headers).chain(&routing.custom_headers);
-    let servers = access.external.iter().flat_map(|external| &external.server);
-    let servers = servers.chain(upstream.mirror.iter().map(|mirror| &mirror.server));
+    let servers = parsed.annotations.subrequest_servers();
     let subrequests = servers.filter_map(|server| Some(ServiceHost::parse(&server.host)?.service));
     let services = parsed.services().chain(subrequests).map(|name| ObjectId::new(ObjectKind::Service, name));
     services

@@ -24,12 +24,8 @@ pub(crate) mod tls;
 
 use config::ObjectRef;
 
-use crate::objects::{NamespacedName, ObjectKind};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 
 pub(crate) fn object_ref(key: &NamespacedName) -> ObjectRef {
-    ObjectRef {
-        kind: ObjectKind::Ingress.to_string(),
-        namespace: key.namespace.to_string(),
-        name: key.name.to_string(),
-    }
+    ObjectId::new(ObjectKind::Ingress, key.clone()).reference()
 }

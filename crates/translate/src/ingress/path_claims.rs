@@ -71,10 +71,7 @@ impl PathClaims {
         let won = set.first().is_some_and(|(first, ())| first == contender);
         set.remove(contender);
         if set.is_empty() {
-            namespaces.remove(namespace);
-        }
-        if namespaces.is_empty() {
-            self.paths.remove(slot);
+            self.paths.remove_nested(slot, namespace);
         }
         won
     }

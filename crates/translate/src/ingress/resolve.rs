@@ -15,7 +15,7 @@ use super::{canary, object_ref};
 use crate::model::{Finding, SecretFile, SharedResources, reasons};
 use crate::objects::{NamespacedName, ObjectKind, ProxySettings, StringMap};
 use crate::references::address;
-use crate::references::certificate::CertificateState;
+use crate::references::certificate::{self, CertificateState};
 use crate::references::files::{self, Files};
 use crate::references::grant::Referrer;
 use crate::references::policy::Policy;
@@ -217,9 +217,7 @@ impl<'a> Resolver<'a> {
             if let CertificateState::Invalid(why) = self.view.certificate(secret) {
                 return Err(unusable(secret, why));
             }
-            let namespace = secret.namespace.to_string();
-            let name = secret.name.to_string();
-            self.found.backend_certificate = Some(CertificateName { namespace, name });
+            self.found.backend_certificate = Some(certificate::name_of(secret));
         } else if files.ca_bundle.is_none() {
             return Err(unusable(secret, "it needs ca.crt, or tls.crt and tls.key, or all three"));
         }

@@ -10,7 +10,7 @@ use super::rules::FleetView;
 use crate::model::{Finding, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName, ObjectKind};
 use crate::references::acme;
-use crate::references::certificate::{Certificate, CertificateState};
+use crate::references::certificate::{self, Certificate, CertificateState};
 use crate::references::grant::Referrer;
 
 /// The limit per host. A client gets the first certificate that it supports, so one per key type is enough.
@@ -136,7 +136,7 @@ impl Search<'_> {
                     self.report(Finding::warning(reasons::CERTIFICATE_MISMATCH, field, message));
                 }
                 Some((secret, Ok(_))) => {
-                    let certificate = name(secret);
+                    let certificate = certificate::name_of(secret);
                     if found.len() < CERTIFICATES_MAX && !found.contains(&certificate) {
                         found.push(certificate);
                     }
@@ -159,7 +159,7 @@ impl Search<'_> {
             .flatten()
             .filter_map(|(secret, certificate)| Some((secret, certificate.as_ref().ok()?)));
         if let Some((secret, _)) = usable.take(SECRETS_MAX).find(|(_, certificate)| certificate.covers(domain)) {
-            return vec![name(secret)];
+            return vec![certificate::name_of(secret)];
         }
         if named.is_empty() && self.entries.iter().any(Option::is_some) {
             let message =
@@ -168,10 +168,6 @@ impl Search<'_> {
         }
         found
     }
-}
-
-fn name(secret: &NamespacedName) -> CertificateName {
-    CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() }
 }
 
 /// With `has_acme`, all hosts of the entry get ACME certificates, so a missing Secret is not a fault.

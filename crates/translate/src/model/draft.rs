@@ -140,7 +140,7 @@ pub enum GatewayStatus {
         /// Its listeners, in the order of the spec. Empty if the Gateway does not allow the ListenerSet.
         listeners: Vec<ListenerDraft>,
     },
-    /// An HTTPRoute or GRPCRoute, with one entry per `parentRef` that belongs to this controller.
+    /// A route, with one entry per `parentRef` that belongs to this controller.
     Route(Vec<ParentDraft>),
     /// A BackendTLSPolicy, with one entry per Gateway whose routes use one of its Services; at most 16.
     Policy(Vec<ParentDraft>),

@@ -42,6 +42,15 @@ pub(crate) struct HostClaim {
     pub(crate) uses_acme: bool,
 }
 
+/// Returns the single-label wildcard that covers a name, unless it is a wildcard itself.
+pub(crate) fn wildcard_of(name: &Domain) -> Option<Domain> {
+    if name.is_wildcard() {
+        return None;
+    }
+    let (_, rest) = name.as_str().split_once('.')?;
+    format!("*.{rest}").parse().ok()
+}
+
 impl HostKey {
     /// Returns the catch-all host of a fleet.
     pub(crate) fn any(fleet: &FleetName) -> HostKey {
@@ -55,12 +64,7 @@ impl HostKey {
 
     /// Returns the wildcard that covers this host, unless it is a wildcard itself.
     pub(crate) fn parent(&self) -> Option<HostKey> {
-        if self.domain.is_wildcard() {
-            return None;
-        }
-        let (_, rest) = self.domain.as_str().split_once('.')?;
-        let domain: Domain = format!("*.{rest}").parse().ok()?;
-        Some(HostKey { fleet: self.fleet.clone(), domain })
+        wildcard_of(&self.domain).map(|domain| HostKey { fleet: self.fleet.clone(), domain })
     }
 
     /// Returns the wildcards of the Gateway API that cover this host, from the most specific to `*`.

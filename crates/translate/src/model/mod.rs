@@ -13,7 +13,7 @@ pub use acme::{AcmeChallenge, AcmeHost, CertificateRequest};
 pub use draft::{Condition, Draft, GatewayDraft, GatewayStatus, ListenerDraft, POLICY_AFFECTED, ParentDraft, Served};
 pub(crate) use finding::shorten;
 pub use finding::{Finding, Severity, reasons};
-pub(crate) use host::{Claimant, HostClaim, HostKey, HostPorts};
+pub(crate) use host::{Claimant, HostClaim, HostKey, HostPorts, wildcard_of};
 pub use infrastructure::{GatewayPort, GatewayService, Infrastructure};
 pub(crate) use shared::{ServicePool, SharedResources};
 pub use translation::{BackendRef, Delta, FleetConfig, FleetDelta, Members, Translation};

@@ -219,7 +219,6 @@ fn remove_nulls(value: &mut Value) {
 /// Decodes a Secret without serde, so that values are zeroized and never appear in errors.
 fn secret(mut value: Value) -> Result<Secret, Fault> {
     let hidden = || "(not shown)".to_owned();
-    let kind = value.get("type").and_then(Value::as_str).unwrap_or_default().to_owned();
     let mut data = BTreeMap::new();
     // As in the API server, `stringData` overrides `data`.
     for (field, encoded) in [("data", true), ("stringData", false)] {
@@ -254,5 +253,5 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
     let data: BTreeMap<_, _> = data.into_iter().filter(read).collect();
     let metadata: Value = value.get_mut("metadata").map(Value::take).unwrap_or_default();
     let metadata: ObjectMeta = typed(metadata).map_err(|(f, v, w)| (format!("metadata.{f}"), v, w))?;
-    Ok(Secret { metadata, kind, other_values: all - data.len(), data, dropped_bytes: None })
+    Ok(Secret { metadata, other_values: all - data.len(), data, dropped_bytes: None })
 }

@@ -55,7 +55,7 @@ pub struct TlsSettings {
 
 impl TlsSettings {
     /// Returns the Secret of the default certificate for a fleet in `namespace`.
-    pub fn default_secret(&self, namespace: &str) -> Option<NamespacedName> {
+    pub(crate) fn default_secret(&self, namespace: &str) -> Option<NamespacedName> {
         let reference = self.default_certificate.as_deref()?;
         let (namespace, name) = reference.split_once('/').unwrap_or((namespace, reference));
         Some(NamespacedName::new(namespace, name))

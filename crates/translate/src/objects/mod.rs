@@ -27,7 +27,6 @@ mod stand_in;
 mod validate;
 
 use std::fmt;
-use std::sync::Arc;
 
 use config::ObjectRef;
 
@@ -265,9 +264,6 @@ impl fmt::Debug for ObjectId {
         write!(f, "{:?}", self.to_string())
     }
 }
-
-/// A reference-counted object.
-pub type SharedObject = Arc<Object>;
 
 /// The maximum number of findings that one stage reports for an object.
 pub(crate) const FINDINGS_MAX: usize = 100;

@@ -197,7 +197,7 @@ impl FleetProtocol {
     }
 
     /// Returns whether connections start with a TLS handshake.
-    pub fn uses_tls(self) -> bool {
+    fn uses_tls(self) -> bool {
         matches!(self, FleetProtocol::Https | FleetProtocol::Tls)
     }
 

@@ -81,8 +81,6 @@ pub(crate) const DATA_DROPPED: &str = "its data is not loaded; if this persists,
 pub struct Secret {
     /// The metadata.
     pub metadata: ObjectMeta,
-    /// The type, such as `kubernetes.io/tls`.
-    pub kind: String,
     /// The decoded values: those of [`Secret::VALUES`], and hashes of passwords under any key.
     pub data: BTreeMap<String, SecretBytes>,
     /// The number of values that were discarded.
@@ -129,7 +127,7 @@ impl fmt::Debug for ConfigMap {
 }
 
 impl ConfigMap {
-    /// The keys that are kept: the CA bundle of a BackendTLSPolicy, and the key set of a RoutePolicy.
+    /// The keys that are kept: the CA bundle of a Gateway or BackendTLSPolicy, and the key set of a RoutePolicy.
     pub const VALUES: [&str; 2] = ["ca.crt", "jwks.json"];
 
     /// Parses the value of one of [`ConfigMap::VALUES`]. Returns `None` if the key is missing.

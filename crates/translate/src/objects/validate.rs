@@ -13,10 +13,7 @@ fn fault(field: impl Into<String>, value: impl AsRef<str>, why: &str) -> Result<
 
 /// RFC 1123 label: lower-case letters, digits and `-`, at most 63.
 fn is_label(text: &str) -> bool {
-    (1..=63).contains(&text.len())
-        && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-        && !text.starts_with('-')
-        && !text.ends_with('-')
+    text.len() <= 63 && !text.contains('.') && is_subdomain(text)
 }
 
 /// RFC 1123 subdomain: labels (of any length) joined by dots, at most 253.

@@ -3,7 +3,7 @@
 use config::{Body, CertificateName, ChallengeBody, Domain, Envelope, Resource};
 
 use super::ReferenceView;
-use super::certificate::CertificateState;
+use super::certificate::{self, CertificateState};
 use crate::cluster::{FleetName, Settings};
 use crate::model::{AcmeChallenge, AcmeHost};
 use crate::objects::{NamespacedName, ObjectId, ObjectKind, Secret, StringMap};
@@ -27,7 +27,7 @@ pub(crate) fn secret_of(settings: &Settings, host: &AcmeHost) -> Option<Namespac
 /// Returns the certificate in `secret` if it is usable and covers `host`.
 pub(crate) fn covering(view: &dyn ReferenceView, secret: &NamespacedName, host: &Domain) -> Option<CertificateName> {
     matches!(view.certificate(secret), CertificateState::Usable(certificate) if certificate.covers(host))
-        .then(|| CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() })
+        .then(|| certificate::name_of(secret))
 }
 
 /// Returns the resource for the challenge in a Secret of the ACME namespace, and its fleet.

@@ -125,27 +125,6 @@ impl ServiceInfo {
     }
 }
 
-/// Resolves a default backend, by default to its first port. The error is the reason and text of a finding.
-pub(crate) fn default_port(
-    info: Option<&Arc<ServiceInfo>>,
-    number: Option<u16>,
-    refuses_external_names: bool,
-) -> Result<(&Arc<ServiceInfo>, u16), (&'static str, &'static str)> {
-    let info = info.ok_or((reasons::SERVICE_NOT_FOUND, "does not exist"))?;
-    let port = match number {
-        Some(number) => info.find(&PortRef { number, ..PortRef::default() }).map(|found| found.port),
-        None => info.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
-    };
-    let port = port.ok_or((reasons::PORT_NOT_FOUND, "has no matching TCP port"))?;
-    if info.refused_external_name(refuses_external_names).is_some() {
-        return Err((
-            reasons::EXTERNAL_NAME_REFUSED,
-            "has an external name that is forbidden, or not allowed by tenancy.externalNames",
-        ));
-    }
-    Ok((info, port))
-}
-
 /// Reads a Service and its slices.
 pub(crate) fn read<'a>(
     service: &Service,

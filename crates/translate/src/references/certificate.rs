@@ -184,6 +184,10 @@ pub(crate) fn resource(name: &CertificateName, certificate: &Certificate) -> Res
     )
 }
 
+pub(crate) fn name_of(secret: &NamespacedName) -> CertificateName {
+    CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() }
+}
+
 pub(crate) fn secret_of(certificate: &CertificateName) -> NamespacedName {
     NamespacedName::new(&certificate.namespace, &certificate.name)
 }

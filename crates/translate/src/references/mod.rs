@@ -17,7 +17,8 @@ pub(crate) mod subrequest;
 
 use std::sync::Arc;
 
-use crate::objects::{ConfigMap, NamespacedName};
+use crate::model::reasons;
+use crate::objects::{ConfigMap, NamespacedName, PortRef};
 use backend::{ServiceInfo, ServiceTls, Target};
 use certificate::CertificateState;
 use files::Files;
@@ -48,14 +49,22 @@ pub(crate) fn target(
     Ok(Target { service: service.clone(), info: Arc::clone(info), port, tls })
 }
 
-/// Like [`target`], for the port of [`backend::default_port`]. The error has the reason of a finding.
+/// Resolves a default backend, by default to its first port. The error is the reason and text of a finding.
 pub(crate) fn default_target(
     view: &dyn ReferenceView,
     service: &NamespacedName,
     number: Option<u16>,
     refuses_external_names: bool,
 ) -> Result<Target, (&'static str, String)> {
-    let found = backend::default_port(view.backend(service), number, refuses_external_names);
-    let (info, port) = found.map_err(|(reason, why)| (reason, why.to_owned()))?;
-    target(view, service, info, port).map_err(|why| (crate::model::reasons::REFERENCE_INVALID, why))
+    let info = view.backend(service).ok_or_else(|| (reasons::SERVICE_NOT_FOUND, "does not exist".to_owned()))?;
+    let port = match number {
+        Some(number) => info.find(&PortRef { number, ..PortRef::default() }).map(|found| found.port),
+        None => info.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
+    };
+    let port = port.ok_or_else(|| (reasons::PORT_NOT_FOUND, "has no matching TCP port".to_owned()))?;
+    if info.refused_external_name(refuses_external_names).is_some() {
+        let why = "has an external name that is forbidden, or not allowed by tenancy.externalNames";
+        return Err((reasons::EXTERNAL_NAME_REFUSED, why.to_owned()));
+    }
+    target(view, service, info, port).map_err(|why| (reasons::REFERENCE_INVALID, why))
 }

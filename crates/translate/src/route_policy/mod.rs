@@ -20,7 +20,7 @@ use self::references::FileReader;
 use crate::collections::SmallMap;
 use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::ingress::annotations::{AuthPath, AuthService};
-use crate::model::{Claimant, Draft, Finding, GatewayStatus, ParentDraft, Served, reasons, shorten};
+use crate::model::{Claimant, Draft, Finding, GatewayStatus, ParentDraft, Served, reasons, shorten, wildcard_of};
 use crate::objects::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId};
 use crate::references::grant::{GrantView, Referrer};
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
@@ -62,8 +62,7 @@ impl NamespacePolicies {
             for (server, target) in &compiled.servers {
                 let service = AuthService::new(Some(server), target);
                 let Some(AuthService { host: Some(host), path }) = service else { continue };
-                let wildcard = host.as_str().split_once('.').map(|(_, rest)| format!("*.{rest}"));
-                let names = wildcard.and_then(|name| name.parse::<Domain>().ok()).into_iter().chain([host]);
+                let names = wildcard_of(&host).into_iter().chain([host]);
                 self.auth_users.extend(names.map(|name| (name, (path.clone(), user.clone()))));
             }
         }

@@ -11,7 +11,7 @@ use crate::gateway::parent::Parent;
 use crate::gateway::route::Route;
 use crate::ingress::admission;
 use crate::ingress::parse::Parsed;
-use crate::objects::{Budget, NamespacedName, ObjectId, ObjectKind};
+use crate::objects::{Budget, NamespacedName, ObjectId};
 use crate::tenancy::admission::{Age, Refusal};
 use crate::tenancy::cost::{self, Usage};
 use crate::tenancy::fleet_budget::BudgetContext;
@@ -24,12 +24,7 @@ fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
     }
     let tls_policies = cluster.policies(namespace).flat_map(|policy| gateway_reads::policy(cluster, policy));
     let reads = tls_policies.chain(gateway_reads::route_policies(cluster, namespace));
-    let references = reads.filter_map(|key| match key {
-        Key::Files(name) => Some(ObjectId::new(ObjectKind::Secret, name)),
-        Key::ConfigMap(name) => Some(ObjectId::new(ObjectKind::ConfigMap, name)),
-        Key::Backend(name) => Some(ObjectId::new(ObjectKind::Service, name)),
-        _ => None,
-    });
+    let references = reads.filter_map(Key::into_referenced_object);
     let references: BTreeSet<_> = references.filter(|to| to.key().namespace == namespace).collect();
     references.iter().map(|to| cost::data(cluster, to)).sum()
 }

@@ -68,7 +68,7 @@ pub(super) fn route(cluster: &ClusterState, stages: &Stages, id: &ObjectId) -> V
 pub(super) fn listeners(parent: &Parent) -> Vec<Key> {
     let mut keys = Vec::new();
     for secret in parent.secrets() {
-        keys.extend(grants(parent.id().key(), &secret));
+        keys.extend(Key::grants_for(&parent.id().key().namespace, &secret));
         keys.push(Key::Certificate(secret));
     }
     let acme = parent.listeners.iter().filter_map(|listener| listener.acme.as_ref()?.secret.clone());
@@ -103,7 +103,7 @@ pub(super) fn route_output(cluster: &ClusterState, stages: &Stages, route: &rout
     let services = if route.attachments.is_empty() { Default::default() } else { route.services() };
     for mut service in services {
         cluster.share_service_name(&mut service);
-        keys.extend(grants(route.id.key(), &service));
+        keys.extend(Key::grants_for(&route.id.key().namespace, &service));
         keys.extend([Key::Backend(service.clone()), Key::TlsPolicies(service)]);
     }
     keys
@@ -133,14 +133,10 @@ pub(super) fn route_policies(cluster: &ClusterState, namespace: &str) -> Vec<Key
     keys
 }
 
-fn grants(from: &NamespacedName, to: &NamespacedName) -> Option<Key> {
-    (from.namespace != to.namespace).then(|| Key::grants(&from.namespace, &to.namespace))
-}
-
 fn ca_source(from: &NamespacedName, source: CaSource) -> impl Iterator<Item = Key> + use<> {
     let (grants, key) = match source {
-        CaSource::ConfigMap(name) => (grants(from, &name), Key::ConfigMap(name)),
-        CaSource::Secret(name) => (grants(from, &name), Key::Files(name)),
+        CaSource::ConfigMap(name) => (Key::grants_for(&from.namespace, &name), Key::ConfigMap(name)),
+        CaSource::Secret(name) => (Key::grants_for(&from.namespace, &name), Key::Files(name)),
     };
     grants.into_iter().chain([key])
 }

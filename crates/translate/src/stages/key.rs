@@ -6,7 +6,7 @@ use config::Domain;
 use crate::cluster::FleetName;
 use crate::ingress::path_claims::PathSlot;
 use crate::model::HostKey;
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::references::pool::Server;
 use crate::references::subrequest::ServiceHost;
 
@@ -88,11 +88,26 @@ impl Key {
     /// Returns the keys of the Service that a URL in namespace `from` may name, and of the grants for it.
     pub(crate) fn of_server(from: &str, server: &Server) -> Vec<Key> {
         let Some(ServiceHost { service, .. }) = ServiceHost::parse(&server.host) else { return Vec::new() };
-        let grants = (*from != *service.namespace).then(|| Key::grants(from, &service.namespace));
-        grants.into_iter().chain([Key::Backend(service)]).collect()
+        Key::grants_for(from, &service).into_iter().chain([Key::Backend(service)]).collect()
     }
 
     pub(crate) fn grants(from: &str, to: &str) -> Key {
         Key::Grants(NamespacedName::new(from, to))
+    }
+
+    /// Returns the key of the ReferenceGrants that a reference from namespace `from` needs, if any.
+    pub(super) fn grants_for(from: &str, to: &NamespacedName) -> Option<Key> {
+        (*from != *to.namespace).then(|| Key::grants(from, &to.namespace))
+    }
+
+    /// Returns the Service, Secret, ConfigMap or RoutePolicy that a reference reads through this key.
+    pub(crate) fn into_referenced_object(self) -> Option<ObjectId> {
+        match self {
+            Key::Backend(name) => Some(ObjectId::new(ObjectKind::Service, name)),
+            Key::Certificate(name) | Key::Files(name) => Some(ObjectId::new(ObjectKind::Secret, name)),
+            Key::ConfigMap(name) => Some(ObjectId::new(ObjectKind::ConfigMap, name)),
+            Key::RoutePolicy(name) => Some(ObjectId::new(ObjectKind::RoutePolicy, name)),
+            _ => None,
+        }
     }
 }

@@ -203,7 +203,7 @@ impl Unit {
                 keys.push(Key::Parsed(key.clone()));
                 if let Some(parsed) = stages.parsed(key) {
                     keys.extend(parsed.secrets().map(Key::Certificate));
-                    keys.extend(parsed.grantable_secrets().filter_map(|(from, secret)| grant_read(from, secret)));
+                    keys.extend(parsed.grantable_secrets().filter_map(|(from, secret)| Key::grants_for(from, secret)));
                     keys.extend(parsed.fleet.clone().map(Key::Fleet));
                     keys.extend(annotation_reads(parsed));
                     if !parsed.canary_routes.is_empty() || parsed.annotations.routing.passthrough {
@@ -267,9 +267,8 @@ fn target_reads(service: NamespacedName) -> [Key; 2] {
 /// Returns the keys of the objects that annotations refer to.
 pub(crate) fn annotation_reads(parsed: &Parsed) -> impl Iterator<Item = Key> {
     let Annotations { access, routing, upstream, .. } = &*parsed.annotations;
-    let auth_server = access.external.iter().flat_map(|external| &external.server);
-    let servers = auth_server.chain(upstream.mirror.iter().map(|mirror| &mirror.server));
-    let servers = servers.flat_map(|server| Key::of_server(&parsed.key.namespace, server));
+    let servers =
+        parsed.annotations.subrequest_servers().flat_map(|server| Key::of_server(&parsed.key.namespace, server));
     let backend = upstream.tls.as_ref().and_then(|tls| tls.secret.clone());
     let keys = [
         access.basic.as_ref().map(|basic| Key::Files(basic.secret.clone())),
@@ -287,13 +286,8 @@ pub(crate) fn fleet_reads(name: &FleetName, state: Option<&FleetState>) -> Vec<K
     let Some(rules) = state.and_then(FleetState::rules) else { return Vec::new() };
     let service = rules.default_backend.iter().flat_map(|(service, _)| target_reads(service.clone()));
     let secret = fleet::default_certificate(name, rules);
-    let grants = secret.as_ref().and_then(|secret| grant_read(&name.namespace, secret));
+    let grants = secret.as_ref().and_then(|secret| Key::grants_for(&name.namespace, secret));
     service.chain(grants).chain(secret.map(Key::Certificate)).collect()
-}
-
-/// Returns the key of the ReferenceGrants that a reference from namespace `from` needs, if any.
-fn grant_read(from: &str, to: &NamespacedName) -> Option<Key> {
-    (*from != *to.namespace).then(|| Key::grants(from, &to.namespace))
 }
 
 /// Returns the keys through which Ingresses read the classes of a fleet.

@@ -61,13 +61,7 @@ impl References {
     pub(super) fn new(ingress: Ingress, parsed: Parsed, previous_hosts: BTreeSet<Domain>) -> References {
         let services = parsed.routes().filter_map(|route| Some(Key::Backend(route.service.as_ref()?.0.clone())));
         let direct = services.chain(parsed.secrets().map(Key::Certificate));
-        let objects = direct.chain(annotation_reads(&parsed)).filter_map(|key| match key {
-            Key::Backend(name) => Some(ObjectId::new(ObjectKind::Service, name)),
-            Key::Certificate(name) | Key::Files(name) => Some(ObjectId::new(ObjectKind::Secret, name)),
-            Key::ConfigMap(name) => Some(ObjectId::new(ObjectKind::ConfigMap, name)),
-            Key::RoutePolicy(name) => Some(ObjectId::new(ObjectKind::RoutePolicy, name)),
-            _ => None,
-        });
+        let objects = direct.chain(annotation_reads(&parsed)).filter_map(Key::into_referenced_object);
         let objects: BTreeSet<_> = objects.filter(|id| id.key().namespace == parsed.key.namespace).collect();
         References { ingress, parsed, objects: objects.into_iter().take(LOOKUPS_MAX).collect(), previous_hosts }
     }

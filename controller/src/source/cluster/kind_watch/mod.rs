@@ -246,7 +246,7 @@ impl<T: Watched> KindWatch<T> {
     /// Handles a page of a list.
     pub fn page(&mut self, moment: Moment, items: Vec<Item<T>>, version: Version, continue_token: Option<String>) {
         let Phase::Listing { streaming: false } = self.phase else { return };
-        for item in items.into_iter() {
+        for item in items {
             self.cache.list_put(item);
         }
         match continue_token {

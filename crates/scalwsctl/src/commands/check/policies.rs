@@ -10,7 +10,7 @@ use translate::ObjectKind;
 
 use crate::client::cluster::{Cluster, list, text};
 use crate::client::{ClientError, Controller, with_timeout};
-use crate::commands::foreign_policies::{Served, implemented_kind, is_policy, is_target, reference};
+use crate::commands::foreign_policies::{Served, group_of, implemented_kind, is_policy, is_target, reference};
 
 /// The number of kinds that are listed at once.
 const CONCURRENCY: usize = 8;
@@ -72,7 +72,7 @@ async fn discover(cluster: &Cluster, unlisted: &mut Vec<(String, ClientError)>) 
     let versions = ["v1"].into_iter().chain(versions.map(|version| text(&version["groupVersion"])));
     let mut requests = Vec::new();
     for api_version in versions {
-        let group = api_version.rsplit_once('/').map_or("", |(group, _)| group);
+        let group = group_of(api_version);
         let is_built_in = !group.contains('.') || group.ends_with(".k8s.io") && group != "gateway.networking.k8s.io";
         if !is_built_in || matches!(group, "" | "networking.k8s.io") {
             requests.push(async move { (api_version, group, is_built_in, cluster.get(&root(api_version)).await) });

@@ -150,9 +150,9 @@ impl Report {
         anyhow::ensure!(!fleets.is_empty(), "there is no fleet, so nothing is served");
         let host = host(arguments)?;
         let all = fleets.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
-        let problem = if let Some((namespace, name)) = &arguments.fleet {
-            fleets.retain(|(fleet, _)| *fleet == format!("{namespace}/{name}"));
-            format!("there is no fleet {namespace}/{name}")
+        let problem = if let Some(wanted) = &arguments.fleet {
+            fleets.retain(|(fleet, _)| fleet == wanted);
+            format!("there is no fleet {wanted}")
         } else {
             let is_alone = fleets.len() == 1;
             fleets.retain(|(_, resources)| is_alone || resources.has_host(&host));

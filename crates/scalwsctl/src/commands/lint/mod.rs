@@ -200,13 +200,13 @@ pub(super) fn status_of(reference: &ObjectRef, draft: &Draft) -> ObjectStatus {
             message: finding.to_string(),
         })
         .collect();
-    let has_event = events.iter().any(|e| e.kind == EventType::Warning && e.reason == "Rejected");
+    let has_event = events.iter().any(|e| e.kind == EventType::Warning && e.reason == reasons::REJECTED);
     let mut status = ObjectStatus { reference: reference.to_string(), ..ObjectStatus::default() };
     add_gateway_status(&mut status, &reference.namespace, draft);
     // A Gateway API object is rated by its conditions: an accepted route may only lack its listener's Secret.
     if draft.served == Served::Refused && !has_event && draft.gateway.is_none() && status.health() != Health::Refused {
         let message = "the object would not be served".to_owned();
-        events.push(Event { kind: EventType::Warning, reason: "Rejected".to_owned(), message });
+        events.push(Event { kind: EventType::Warning, reason: reasons::REJECTED.to_owned(), message });
     }
     let acme = draft.certificate_requests.iter().map(|request| AcmeStatus {
         host: request.host.host.to_string(),

@@ -297,8 +297,7 @@ impl HostBuilder<'_> {
         let settings = self.input.settings;
         if settings.global_auth.is_some() || settings.has_address_lists() {
             let message = "the fleet's address lists and globalAuth apply before the redirect to HTTPS, and a \
-                 RoutePolicy \
-                           never replaces them";
+                 RoutePolicy never replaces them";
             self.rules.output.differs(self.first, ACCESS, message);
         }
         if self.redirects_to_https() && self.trusts_forwarded_scheme() {

@@ -39,9 +39,8 @@ pub(super) use streams::streams;
 const GATEWAY: &str = "gateway";
 
 const ALL_ROUTES: &str = "routes stream request bodies, are not retried after a timeout, and keep a trailing slash \
-     when \
-    they redirect to HTTPS; an ambiguous spelling of a path with a redirect or rewrite may get 400; the fleet's defaults \
-    for other timeouts than for reading, buffers, load balancing and error pages do not apply to routes";
+     when they redirect to HTTPS; an ambiguous spelling of a path with a redirect or rewrite may get 400; the fleet's \
+     defaults for other timeouts than for reading, buffers, load balancing and error pages do not apply to routes";
 
 /// Replaces the Ingresses of `plan` with Gateways, routes and RoutePolicies, except where that is not safe.
 pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acme: bool) -> Result<()> {
@@ -87,7 +86,7 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acm
             let needed = output.objects.iter().filter(|(_, (_, ingresses))| ingresses.contains(key));
             plan.ingresses.remove(key);
             plan.replaced.insert(key.clone(), needed.map(|(id, _)| id.clone()).collect());
-            for remark in annotations::not_carried_over(ingress, nginx.prefix()).into_iter() {
+            for remark in annotations::not_carried_over(ingress, nginx.prefix()) {
                 plan.remark(key, remark);
             }
         }

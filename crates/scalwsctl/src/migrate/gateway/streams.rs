@@ -56,8 +56,7 @@ pub(in crate::migrate) fn streams(inventory: &Inventory, nginx: &Nginx, plan: &m
                     plan.objects.extend(objects(&stream, protocol, kind));
                     let message = format!(
                         "port {key} becomes a Gateway and a {kind} in namespace {}, which --write writes; they need \
-                         the \
-                         Gateway API CRDs{}",
+                         the Gateway API CRDs{}",
                         stream.service.namespace,
                         stream.caveats.concat()
                     );

@@ -237,7 +237,7 @@ impl<'a> Converter<'a> {
             let text = "its headers now replace the snippet's Access-Control-* headers";
             remarks.push(Remark::new(Compatibility::Differs, "enable-cors", text));
         }
-        for remark in remarks.into_iter() {
+        for remark in remarks {
             plan.remark(key, remark);
         }
     }

@@ -14,10 +14,9 @@ use crate::migrate::sample_paths;
 
 /// Returns the request headers that the ConfigMap overwrites or removes, so that backends may trust them.
 pub(super) fn protected_headers(inventory: &Inventory, nginx: &Nginx) -> Vec<String> {
-    let settings = nginx.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
-    let setting = |key: &str| settings.get(key).map_or("", String::as_str);
-    let headers = named(setting("proxy-set-headers"), "").and_then(|name| inventory.data(&name)).unwrap_or_default();
-    headers.into_keys().chain(entries(setting("global-auth-response-headers")).map(str::to_owned)).collect()
+    let setting = |key: &str| nginx.key(inventory, key).unwrap_or_default();
+    let headers = named(&setting("proxy-set-headers"), "").and_then(|name| inventory.data(&name)).unwrap_or_default();
+    headers.into_keys().chain(entries(&setting("global-auth-response-headers")).map(str::to_owned)).collect()
 }
 
 /// Returns every host for which the Ingress has an effect. The empty host stands for all others.

@@ -111,7 +111,7 @@ impl Upstream {
             return Err(Refusal::unavailable(Reason::Loop, "the member is a listener of this proxy"));
         }
         let socket = load.member().connect_udp().map_err(|_| SOCKET_ERROR)?;
-        let _charge = pool.account.buffers.budget.pin(Cost::DESCRIPTOR);
+        let _charge = pool.budget().pin(Cost::DESCRIPTOR);
         Ok(Upstream { socket, load, pool: name, awaits_reply: false, _charge })
     }
 

@@ -10,13 +10,14 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use http::StatusCode;
-use http::header::{AUTHORIZATION, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
+use http::header::{HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use proxy_api::admin::codes;
 use router::Reason;
 use zeroize::Zeroizing;
 
 use self::verifier::{Outcome, Verifier};
 use super::Denial;
+use crate::protocol::headers::credentials;
 use crate::resource::{Fault, Keys};
 
 pub(super) use self::verifier::Verifiers;
@@ -78,13 +79,7 @@ struct Credentials {
 
 impl Credentials {
     fn of(headers: &HeaderMap) -> Option<Credentials> {
-        let mut lines = headers.get_all(AUTHORIZATION).iter();
-        let only = lines.next()?;
-        if lines.next().is_some() {
-            return None; // Repeated Authorization headers are ambiguous.
-        }
-        let (_, encoded) =
-            only.to_str().ok()?.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
+        let encoded = credentials(headers, "basic")?;
         Credentials::new(STANDARD_NO_PAD.decode(encoded.trim().trim_end_matches('=')).ok()?)
     }
 

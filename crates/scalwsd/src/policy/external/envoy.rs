@@ -52,11 +52,9 @@ impl CheckRequest<'_> {
             body: str::from_utf8(body).unwrap_or_default().to_owned(),
             raw_body: body.to_vec(),
         };
-        // Forwarding headers do not carry the client's port.
-        let port = if info.client == origin.peer { origin.peer_port } else { 0 };
         let principal = origin.certificate.and_then(|certificate| certificate.principal.clone()).unwrap_or_default();
         let attributes = wire::AttributeContext {
-            source: Some(wire::Peer { principal, ..peer((info.client, port).into()) }),
+            source: Some(wire::Peer { principal, ..peer(origin.client_socket()) }),
             destination: Some(origin.local.map(peer).unwrap_or_default()),
             request: Some(wire::Request { http: Some(http) }),
         };

@@ -10,7 +10,7 @@ use http_body_util::{BodyExt, Limited};
 use router::{EarlyResponse, Reason, RequestInfo};
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
-use super::{AuthOutput, External, Service, TIMEOUT, failed, sanitized_headers};
+use super::{AuthOutput, External, Service, TIMEOUT, failed, sanitized_headers, subrequest_path};
 use crate::policy::{AdmissionRequest, Denial};
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{HeaderEdits, Origin, for_client};
@@ -89,10 +89,7 @@ impl External {
     ) -> Result<Allowed, Denial> {
         let target = info.target(&self.target);
         info.budget.check()?;
-        let path = router::normalize(target.split('?').next().unwrap_or_default()).map_err(failed)?;
-        if router::upstream_target(None, None, &RequestInfo { target: &target, path: &path, ..*info }, 0) != Ok(None) {
-            return Err(failed("the subrequest path contains dot segments"));
-        }
+        subrequest_path(&target, info)?;
         let request = Request::builder().method(info.method).uri(&target).header(HOST, host);
         let mut request = request.header(CONTENT_LENGTH, body.len()).body(body).map_err(failed)?;
         request.headers_mut().extend(info.headers.clone());

@@ -4,6 +4,7 @@ mod envoy;
 mod envoy_messages;
 mod ext_authz;
 
+use std::borrow::Cow;
 use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,10 +101,7 @@ impl AuthOutput {
 
 impl External {
     pub(super) fn build(auth: &ExternalAuth, pools: &Pools, keys: &Keys) -> Result<External, Fault> {
-        let name = |text: &str| {
-            HeaderName::try_from(text)
-                .map_err(|_| Fault::invalid(format!("external: {text:?} is not a valid header name")))
-        };
+        let name = |text: &str| headers::parse_name(text).map_err(|why| Fault::invalid(format!("external: {why}")));
         let secret =
             auth.secret_headers.as_ref().map(|digest| read_file("external.secretHeaders", digest, keys)).transpose()?;
         let given = auth
@@ -211,12 +209,9 @@ impl External {
             ..incoming.info
         };
         let target = info.target(&self.target);
-        let path = router::normalize(target.split('?').next().unwrap_or_default()).map_err(failed)?;
+        let path = subrequest_path(&target, &info)?;
         let subrequest =
             RequestInfo { method: self.method.as_str(), target: &target, path: &path, captures: None, ..info };
-        if router::upstream_target(None, None, &subrequest, 0) != Ok(None) {
-            return Err(failed("the subrequest path contains dot segments"));
-        }
         let mut request = Request::builder().method(&self.method).uri(&target).body(Bytes::new()).map_err(failed)?;
         *request.headers_mut() = self.headers(&info)?;
         request.headers_mut().extend(incoming.origin.client_headers(incoming.info.headers));
@@ -245,6 +240,15 @@ impl External {
         edits.apply(&mut headers);
         Ok(headers)
     }
+}
+
+/// Returns the normalized path of a subrequest's `target`. Fails if it has dot segments.
+fn subrequest_path<'t>(target: &'t str, info: &RequestInfo<'_>) -> Result<Cow<'t, str>, Denial> {
+    let path = router::normalize(target.split('?').next().unwrap_or_default()).map_err(failed)?;
+    if router::upstream_target(None, None, &RequestInfo { target, path: &path, ..*info }, 0) != Ok(None) {
+        return Err(failed("the subrequest path contains dot segments"));
+    }
+    Ok(path)
 }
 
 /// Returns the headers that ingress-nginx sends to authentication services.

@@ -22,6 +22,7 @@ pub(super) use self::remote::KeyCaches;
 use self::remote::RemoteKeys;
 use super::Denial;
 use super::header_changes::changeable_name;
+use crate::protocol::headers::credentials;
 use crate::resource::{Fault, Keys};
 use crate::upstream::Pools;
 
@@ -205,15 +206,8 @@ fn is_password(value: &HeaderValue) -> bool {
     value.get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic ")) && !value.contains(&b'.')
 }
 
-/// Returns `None` for a repeated header, of which the backend could use a value that was not validated.
 pub(super) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
-    let mut lines = headers.get_all(AUTHORIZATION).iter();
-    let only = lines.next()?;
-    if lines.next().is_some() {
-        return None; // Repeated Authorization headers are ambiguous.
-    }
-    let (scheme, token) = only.to_str().ok()?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim_start_matches(' '))
+    credentials(headers, "bearer")
 }
 
 /// Returns the value of a cookie. Fails if there are several that a lenient backend could take for it: PHP reads `a.b`

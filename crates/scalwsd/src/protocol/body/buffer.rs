@@ -1,4 +1,4 @@
-//! Stores a body in memory and in an unlinked temporary file, within the budgets of its namespace.
+//! Stores a body in memory and in an unlinked temporary file, within the quotas of its namespace.
 
 use std::fs::File;
 use std::io;
@@ -16,24 +16,24 @@ use crate::budget::{Charge, Cost, QuotaShare};
 
 /// The maximum bytes of one request body in memory.
 pub(super) const MEMORY_MAX: usize = 1 << 20;
-/// The bytes of each body that are not charged to a budget. This is similar to what a request costs without a body.
+/// The bytes of each body that are not charged to a quota. This is similar to what a request costs without a body.
 const FREE_BYTES: usize = 16 << 10;
 /// Files are charged in multiples of this size, which also limits their number.
 const FILE_UNIT: u64 = 256 << 10;
 /// The maximum bytes read from a file at once.
 const READ_BYTES: u64 = 64 << 10;
 
-/// A contiguous buffer that is charged to a budget until its last reference is dropped.
+/// A contiguous buffer that is charged to a quota until its last reference is dropped.
 #[derive(Debug)]
 pub(super) struct MemoryBuffer {
     bytes: Vec<u8>,
-    reservation: QuotaShare,
+    share: QuotaShare,
     max_bytes: usize,
 }
 
 impl MemoryBuffer {
-    pub(super) fn new(reservation: QuotaShare, max_bytes: usize) -> MemoryBuffer {
-        MemoryBuffer { bytes: Vec::new(), reservation, max_bytes }
+    pub(super) fn new(share: QuotaShare, max_bytes: usize) -> MemoryBuffer {
+        MemoryBuffer { bytes: Vec::new(), share, max_bytes }
     }
 
     /// Appends all of `more`, or returns `false`. Capacity depends on bytes received, never on a declared length.
@@ -42,7 +42,7 @@ impl MemoryBuffer {
         let reserved = self.bytes.capacity();
         if needed > reserved {
             let capacity = needed.next_power_of_two().min(self.max_bytes);
-            if capacity < needed || !self.reservation.grow_to(capacity.saturating_sub(FREE_BYTES) as u64) {
+            if capacity < needed || !self.share.grow_to(capacity.saturating_sub(FREE_BYTES) as u64) {
                 return false;
             }
             self.bytes.reserve_exact(capacity - self.bytes.len());
@@ -68,7 +68,7 @@ struct TempFile {
     /// `None` until the first write.
     file: Option<(File, Charge)>,
     length: u64,
-    reservation: QuotaShare,
+    share: QuotaShare,
 }
 
 impl TempFile {
@@ -118,7 +118,7 @@ impl BodyWriter {
     pub(super) fn new(account: &Account) -> BodyWriter {
         let Account { buffers, namespace } = account;
         BodyWriter {
-            file: TempFile { file: None, length: 0, reservation: buffers.request_files.share(namespace) },
+            file: TempFile { file: None, length: 0, share: buffers.request_files.share(namespace) },
             memory: MemoryBuffer::new(buffers.requests.share(namespace), MEMORY_MAX),
             account: account.clone(),
         }
@@ -137,7 +137,7 @@ impl BodyWriter {
             return Ok((self, true));
         }
         let length = self.file.length + (self.memory.bytes.len() + data.len()) as u64;
-        if !self.file.reservation.grow_to(length.next_multiple_of(FILE_UNIT)) {
+        if !self.file.share.grow_to(length.next_multiple_of(FILE_UNIT)) {
             let namespace = &*self.account.namespace;
             tracing::warn!(namespace, repeats = true, "the namespace has used up its share of --buffer-size-mib");
             return Ok((self, false));

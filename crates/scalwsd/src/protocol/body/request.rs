@@ -299,7 +299,7 @@ impl UnreadBody {
     /// Returns the whole body, which remains available with its trailers.
     ///
     /// # Errors
-    /// Fails if the body is larger than `max_bytes`, cannot be read, or does not fit the budget of `account`.
+    /// Fails if the body is larger than `max_bytes`, cannot be read, or does not fit the quota of `account`.
     pub async fn peek(&mut self, account: &Account, max_bytes: usize) -> Result<Bytes, BodyError> {
         let Some(incoming) = &mut self.incoming else { return Ok(Bytes::new()) };
         let declared = incoming.size_hint().exact();
@@ -365,7 +365,7 @@ impl Body for RequestBody {
             return replay.remaining().map_or_else(SizeHint::new, SizeHint::with_exact);
         }
         let rest = self.rest.as_ref().map_or(Some(0), |rest| {
-            let unread = rest.unread.incoming.as_ref().map_or(Some(0), |incoming| incoming.size_hint().exact())?;
+            let unread = rest.unread.length()?;
             Some(unread.saturating_add(rest.next.as_ref().map_or(0, Bytes::len) as u64))
         });
         rest.map_or_else(SizeHint::new, |rest| SizeHint::with_exact(rest.saturating_add(self.buffered.remaining())))

@@ -2,7 +2,7 @@
 
 use http::header::{COOKIE, HeaderMap, HeaderName, HeaderValue};
 
-use super::is_controlled;
+use super::{is_controlled, parse_name};
 
 /// The header changes of one source, such as a filter, a policy or an authentication service.
 ///
@@ -31,19 +31,18 @@ impl HeaderEdits {
     /// # Errors
     /// Fails if a name or value is invalid.
     pub fn compile(changes: &config::HeaderChanges) -> Result<HeaderEdits, String> {
-        let name = |text: &str| HeaderName::try_from(text).map_err(|_| format!("{text:?} is not a valid header name"));
         let value = |name: &str, text: &str| {
             HeaderValue::from_str(text).map_err(|_| format!("header {name:?} has an invalid value"))
         };
         let mut edits = HeaderEdits::default();
         for text in &changes.remove {
-            edits.remove(name(text)?);
+            edits.remove(parse_name(text)?);
         }
         for (header, text) in &changes.set {
-            edits.set(name(header)?, Some(value(header, text)?));
+            edits.set(parse_name(header)?, Some(value(header, text)?));
         }
         for (header, text) in &changes.add {
-            edits.add(name(header)?, value(header, text)?);
+            edits.add(parse_name(header)?, value(header, text)?);
         }
         edits.0.shrink_to_fit();
         Ok(edits)

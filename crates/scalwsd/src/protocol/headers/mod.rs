@@ -89,6 +89,20 @@ pub fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> bool {
     all.any(|one| one.eq_ignore_ascii_case(token.as_bytes()))
 }
 
+/// Returns the credentials in `Authorization` if they have this scheme. Returns `None` for a repeated header, of which
+/// the backend could use a value that was not verified.
+pub(crate) fn credentials<'h>(headers: &'h HeaderMap, scheme: &str) -> Option<&'h str> {
+    let mut lines = headers.get_all(AUTHORIZATION).iter();
+    let (Some(only), None) = (lines.next(), lines.next()) else { return None };
+    let (sent, credentials) = only.to_str().ok()?.split_once(' ')?;
+    sent.eq_ignore_ascii_case(scheme).then(|| credentials.trim_start_matches(' '))
+}
+
+/// Parses a configured header name.
+pub(crate) fn parse_name(name: &str) -> Result<HeaderName, String> {
+    HeaderName::try_from(name).map_err(|_| format!("{name:?} is not a valid header name"))
+}
+
 /// Splits a comma-separated value (RFC 9110 section 5.6.1). Empty elements are kept.
 pub(crate) fn tokens(value: &[u8]) -> impl Iterator<Item = &[u8]> {
     value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii)

@@ -33,7 +33,7 @@ pub struct Builder {
     pub resolver: Arc<Resolver>,
     /// Secrets.
     pub keys: Keys,
-    /// The budgets for buffering bodies.
+    /// The quotas for buffering bodies.
     pub buffers: Arc<Buffers>,
     /// Counts the ejections of members.
     pub outliers: Arc<OutlierMetrics>,

@@ -1,4 +1,4 @@
-//! A fleet has two units, which run before and after all others.
+//! These units give Gateways their own fleets, and compute the state and the output of each fleet.
 
 use crate::cluster::FleetName;
 use crate::engine::Engine;
@@ -23,10 +23,7 @@ impl Engine {
 
     pub(super) fn fleet(&mut self, unit: &Unit, name: &FleetName) {
         let new = View::new(&self.cluster, &self.stages, unit).read_fleet(name);
-        let old = match &new {
-            Some(new) => self.stages.fleets.insert(name.clone(), new.clone()),
-            None => self.stages.fleets.remove(name),
-        };
+        let old = self.stages.fleets.set(name, new.clone());
         let last = Unit::FleetOutput(name.clone());
         self.declare_while(&last, new.is_some());
         self.queue.insert(last);
@@ -50,10 +47,7 @@ impl Engine {
     pub(super) fn fleet_output(&mut self, unit: &Unit, name: &FleetName) {
         let (new, draft) = View::new(&self.cluster, &self.stages, unit).fleet_output(name);
         self.ledger.draft(&ObjectId::new(ObjectKind::ProxyFleet, name.key().clone()), draft);
-        let old = match &new {
-            Some(new) => self.stages.fleet_outputs.insert(name.clone(), new.clone()),
-            None => self.stages.fleet_outputs.remove(name),
-        };
+        let old = self.stages.fleet_outputs.set(name, new.clone());
         if old == new {
             return;
         }

@@ -145,10 +145,7 @@ impl Engine {
             self.invalidate(&Key::AliasClaims(name));
         }
         let served = self.stages.served(key).cloned();
-        match new {
-            Some(new) => drop(self.stages.hosts.insert(key.clone(), Arc::new(new))),
-            None => drop(self.stages.hosts.remove(key)),
-        }
+        self.stages.hosts.set(key, new.map(Arc::new));
         self.serve(key, served.as_deref());
         self.invalidate(&Key::Host(key.clone()));
     }
@@ -164,10 +161,7 @@ impl Engine {
             return;
         }
         let served = self.stages.served(key).cloned();
-        match new {
-            Some(new) => drop(self.stages.aliases.insert(key.clone(), new)),
-            None => drop(self.stages.aliases.remove(key)),
-        }
+        self.stages.aliases.set(key, new);
         self.serve(key, served.as_deref());
         self.invalidate(&Key::Alias(key.clone()));
     }

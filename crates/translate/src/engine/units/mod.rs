@@ -1,4 +1,4 @@
-//! This is the only part of the engine that knows object kinds: it runs each unit and stores its result.
+//! This module runs each unit and stores its result.
 
 mod budget;
 mod fleets;

@@ -30,10 +30,7 @@ impl Engine {
         let secret = View::new(&self.cluster, &self.stages, unit).secret(key);
         let new = if self.readers.contains_key(&product) { secret.map(Files::read) } else { None };
         if self.stages.files.get(key) != new.as_ref() {
-            match new {
-                Some(new) => self.stages.files.insert(key.clone(), new),
-                None => self.stages.files.remove(key),
-            };
+            self.stages.files.set(key, new);
             self.invalidate(&product);
         }
     }

@@ -191,8 +191,7 @@ fn shared_addresses(
         if !is_local {
             let message = format!(
                 "the Gateway would be served at the addresses of ProxyFleet {fleet}, which ignores this field; remove \
-                 it, \
-                 or {OWN_FLEET}"
+                 it, or {OWN_FLEET}"
             );
             return Err(Problem::new(ADDRESS_NOT_USABLE, "spec.infrastructure", message));
         }

@@ -188,9 +188,7 @@ fn read_certificate(
         .ok_or_else(|| Problem::new(reason, field, "must refer to a Secret of the core group"))?;
     grant::check(view, from, ObjectKind::Secret, &secret, field)?;
     let why = match view.certificate(&secret) {
-        CertificateState::Usable(_) => {
-            return Ok(CertificateName { namespace: secret.namespace.to_string(), name: secret.name.to_string() });
-        }
+        CertificateState::Usable(_) => return Ok(certificate::name_of(&secret)),
         CertificateState::Missing => "does not exist; create it".to_owned(),
         CertificateState::Invalid(why) => format!("is invalid: {why}"),
     };

@@ -27,6 +27,7 @@ pub(crate) use variables::{Rewrite, RouteVariables, header_template};
 
 use crate::model::Finding;
 use crate::objects::{ProxySettings, StringMap};
+use crate::references::pool::Server;
 use reader::Reader;
 
 /// The annotations of an Ingress, merged with the defaults of its fleet.
@@ -41,10 +42,18 @@ pub(crate) struct Annotations {
     pub(crate) findings: Vec<Finding>,
 }
 
+impl Annotations {
+    /// Returns the servers of `auth-url` and `mirror-target`.
+    pub(crate) fn subrequest_servers(&self) -> impl Iterator<Item = &Server> {
+        let auth = self.access.external.iter().flat_map(|external| &external.server);
+        auth.chain(self.upstream.mirror.iter().map(|mirror| &mirror.server))
+    }
+}
+
 /// One reason why an Ingress is not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rejection {
-    /// The annotation with its prefix; empty if the cause is a fleet setting.
+    /// The annotation with its prefix; empty if the cause is not an annotation.
     pub(crate) annotation: String,
     /// The problem and how to fix it.
     pub(crate) why: String,

@@ -9,6 +9,7 @@ use crate::ingress::hosts::HostState;
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
 use crate::model::{Finding, reasons};
+use crate::objects::json_len;
 
 /// The size limit of all actions of an Ingress. Annotations are copied into every route, so a small object could
 /// otherwise produce a huge configuration.
@@ -19,7 +20,7 @@ const UNMEASURED: usize = 64;
 
 /// The routes and action bytes of an Ingress so far.
 #[derive(Default)]
-pub(super) struct Budget {
+pub(super) struct Totals {
     routes: usize,
     bytes: usize,
 }
@@ -27,7 +28,7 @@ pub(super) struct Budget {
 impl Builder<'_> {
     /// Builds the action of a route. Only a route that `wins` its path can have a canary.
     pub(super) fn route(&mut self, site: ServedHost<'_>, route: &Route, wins: bool) -> RouteAction {
-        if self.budget.bytes > ACTION_BYTES_MAX {
+        if self.totals.bytes > ACTION_BYTES_MAX {
             self.partial = true;
             let message = "the generated route configuration exceeds 8 MiB, so the last paths return 503; split the \
                            Ingress";
@@ -37,9 +38,9 @@ impl Builder<'_> {
         let mut action = RouteAction { action: self.action(site, route, wins), ..self.base_action(route, site.host) };
         let policies = self.resolved.route_policies.iter().map(|(level, policy)| (*level, &policy.forwarding));
         self.parsed.annotations.upstream.own_settings.apply(policies, &mut action);
-        self.budget.routes += 1;
-        if self.budget.routes > UNMEASURED {
-            self.budget.bytes += serde_json::to_vec(&action).map_or(0, |bytes| bytes.len());
+        self.totals.routes += 1;
+        if self.totals.routes > UNMEASURED {
+            self.totals.bytes += json_len(&action);
         }
         action
     }

@@ -221,7 +221,7 @@ fn unreserved_prefix(route: &Route, reserved: &BTreeSet<&str>) -> Option<String>
     if route.kind == PathKind::Default {
         return None;
     }
-    let path = Some(route.literal_prefix())?;
+    let path = route.literal_prefix();
     let is_free = |prefix: &&str| reserved.range(*prefix..).next().is_none_or(|next| !next.starts_with(prefix));
     (1..=path.len()).filter_map(|end| path.get(..end)).find(is_free).map(str::to_owned)
 }

@@ -75,7 +75,7 @@ pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<(Out
         resources: BTreeSet::new(),
         passthrough_hosts: BTreeMap::new(),
         decisions: SmallMap::default(),
-        budget: action::Budget::default(),
+        totals: action::Totals::default(),
         canaries: BTreeSet::new(),
         canary_patterns: config::PatternCompiler::new(canary::PATTERN_BYTES_MAX),
         partial: false,
@@ -120,7 +120,7 @@ struct Builder<'a> {
     resources: BTreeSet<ResourceId>,
     passthrough_hosts: BTreeMap<Domain, HostTls>,
     decisions: SmallMap<NamespacedName, Decisions>,
-    budget: action::Budget,
+    totals: action::Totals,
     /// The canaries accepted into the current fragment, for its origin.
     canaries: BTreeSet<ObjectRef>,
     canary_patterns: config::PatternCompiler,

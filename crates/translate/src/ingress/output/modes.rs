@@ -43,8 +43,7 @@ impl Builder<'_> {
         let policy = self.missing_required_policy(site.name)?;
         let message = format!(
             "the paths return 503 on the alias {}, because the fleet requires RoutePolicy {policy} there; add the \
-             alias \
-             to this Ingress too, which applies the policy",
+             alias to this Ingress too, which applies the policy",
             site.name
         );
         self.partial = true;
@@ -159,8 +158,7 @@ impl Builder<'_> {
         {
             let message = format!(
                 "Ingress {cause} has use-regex or rewrite-target, so all paths of host {name} are case-insensitive \
-                 prefix \
-                 matches regardless of pathType, longest first"
+                 prefix matches regardless of pathType, longest first"
             );
             self.report(Finding::note(reasons::REGEX_MODE, field(), message));
         }

@@ -112,10 +112,7 @@ pub(crate) fn claimed_prefix(route: &Route) -> String {
 
 /// Truncates an oversized path at a slash, so that the result covers it as a prefix.
 pub(crate) fn claimable(path: &str) -> String {
-    let mut end = path.len().min(CLAIMABLE_BYTES);
-    while !path.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = path.floor_char_boundary(CLAIMABLE_BYTES);
     match path[..end].rfind('/') {
         Some(slash) if slash > 0 && path.starts_with('/') => path[..slash].trim_end_matches('/').to_owned(),
         _ => "/".to_owned(),

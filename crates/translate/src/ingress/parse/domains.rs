@@ -10,7 +10,7 @@ use crate::collections::SmallMap;
 use crate::ingress::annotations::{Annotations, Routing};
 use crate::ingress::path_claims::PathKind;
 use crate::ingress::regex::{Expression, Expressions};
-use crate::model::{Finding, reasons};
+use crate::model::{Finding, reasons, wildcard_of};
 use crate::objects::{Backend, Ingress, NamespacedName};
 
 pub(super) fn domains(
@@ -155,8 +155,7 @@ fn only_names_the_certificate(name: &Domain, domains: &SmallMap<Domain, DomainCl
             && routing.aliases.binary_search(name).is_err()
             && domains.values().any(has_rule);
     }
-    let wildcard = name.as_str().split_once('.').and_then(|(_, rest)| format!("*.{rest}").parse::<Domain>().ok());
-    wildcard.and_then(|wildcard| domains.get(&wildcard)).is_some_and(has_rule)
+    wildcard_of(name).and_then(|wildcard| domains.get(&wildcard)).is_some_and(has_rule)
 }
 
 /// Normalizes a path. A trailing slash is ignored in a prefix but not in an exact path (Ingress API, `pathType`).

@@ -45,7 +45,7 @@ impl Window {
 }
 
 impl ResponseBody {
-    /// Buffers up to 1 MiB if the budget allows. `observer` is notified of what the client consumed.
+    /// Buffers up to 1 MiB if the quota allows. `observer` is notified of what the client consumed.
     pub fn read_ahead(self, account: &Account, observer: Box<dyn BodyObserver>) -> ResponseBody {
         let length = self.size_hint().exact();
         let complete = self.is_end_stream();
