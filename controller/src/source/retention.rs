@@ -80,8 +80,8 @@ impl Retention {
         self.0.lock().take(id);
     }
 
-    /// Updates the accounts after a translation. `changed` has the changed objects, and `references` those that gained
-    /// their first reference or lost their last. Returns the objects that their source must read and filter again.
+    /// Updates the accounts after a translation. `changed` has the changed objects, and `references` those whose
+    /// use may have changed. Returns the objects that their source must read and filter again.
     pub(super) fn review(
         &self,
         engine: &Engine,
@@ -274,6 +274,53 @@ mod tests {
         assert_eq!(fixture.held(), ["c0", "c2", "small", "other"]);
         fixture.put([user("i", "c1")]);
         assert_eq!(fixture.held(), ["c0", "c1", "small", "other"]);
+    }
+
+    #[test]
+    fn a_reference_from_another_namespace_counts_only_while_it_is_granted() {
+        const GATEWAY_API: &str = "gateway.networking.k8s.io";
+        let object = |group: &str, kind: &str, namespace: &str, spec: Value| {
+            let metadata = json!({"namespace": namespace, "name": "x"});
+            json!({"apiVersion": format!("{group}/v1"), "kind": kind, "metadata": metadata, "spec": spec})
+        };
+        let to = |kind: &str| json!([{"group": "", "kind": kind, "namespace": "b", "name": "large"}]);
+        let gateway = |certificates: Value, tls: Value| {
+            let listener =
+                json!({"name": "l", "port": 443, "protocol": "HTTPS", "tls": {"certificateRefs": certificates}});
+            let spec = json!({"gatewayClassName": "scalws", "listeners": [listener], "tls": tls});
+            object(GATEWAY_API, "Gateway", "a", spec)
+        };
+        let own = json!([{"name": "own"}]);
+        let client_ca = |kind| json!({"frontend": {"default": {"validation": {"caCertificateRefs": to(kind)}}}});
+        let mut ingress = user("i", "none");
+        ingress["metadata"]["annotations"] = json!({"nginx.ingress.kubernetes.io/auth-tls-secret": "b/large"});
+        for (kind, group, referrer) in [
+            ("Secret", "networking.k8s.io", ingress),
+            ("Secret", GATEWAY_API, gateway(to("Secret"), json!({}))),
+            (
+                "Secret",
+                GATEWAY_API,
+                gateway(own.clone(), json!({"backend": {"clientCertificateRef": to("Secret")[0]}})),
+            ),
+            ("Secret", GATEWAY_API, gateway(own.clone(), client_ca("Secret"))),
+            ("ConfigMap", GATEWAY_API, gateway(own, client_ca("ConfigMap"))),
+        ] {
+            let grant = |name: &str| {
+                let from = json!([{"group": group, "kind": referrer["kind"], "namespace": "a"}]);
+                let to = json!([{"group": "", "kind": kind, "name": name}]);
+                object(GATEWAY_API, "ReferenceGrant", "b", json!({"from": from, "to": to}))
+            };
+            // Too large to be held while it is unused.
+            let mut large = config_map("b", "large", 6 * MIB);
+            large["kind"] = json!(kind);
+            let mut fixture = Fixture::new();
+            fixture.put([large, referrer.clone()]);
+            assert!(fixture.held().is_empty(), "{referrer}");
+            fixture.put([grant("large")]);
+            assert_eq!(fixture.held(), ["large"], "{referrer}");
+            fixture.put([grant("another")]);
+            assert!(fixture.held().is_empty(), "{referrer}");
+        }
     }
 
     #[test]

@@ -35,12 +35,14 @@ impl Engine {
         let shared = other.map(|other| Arc::clone(self.reads(&other))).filter(|reads| **reads == *keys);
         let keys = shared.unwrap_or_else(|| keys.into());
         let old = std::mem::replace(self.reads(unit), Arc::clone(&keys));
+        self.note_references(&old);
+        self.note_references(&keys);
         for key in old.iter().filter(|key| keys.binary_search(key).is_err()) {
             if let Some(units) = self.readers.get_mut(key) {
                 units.remove(unit);
                 if units.is_empty() {
                     self.readers.remove(key);
-                    self.note_readers_changed(key);
+                    self.queue.extend(key.source());
                 }
             }
         }
@@ -49,7 +51,7 @@ impl Engine {
             let is_first = units.is_empty();
             units.insert(unit.clone(), ());
             if is_first {
-                self.note_readers_changed(key);
+                self.queue.extend(key.source());
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Resolves the references of Gateway API objects and checks their ReferenceGrants.
 
-use gateway_types::{GROUP, ObjectReference};
+use gateway_types::ObjectReference;
 
 use super::problem::Problem;
 use crate::objects::{NamespacedName, ObjectId, ObjectKind};
@@ -31,6 +31,5 @@ pub(crate) fn check(
     to: &NamespacedName,
     field: &str,
 ) -> Result<(), Problem> {
-    let referrer = Referrer { group: GROUP, kind: from.kind(), namespace: &from.key().namespace };
-    referrer.check(view, kind, to).map_err(|message| Problem::new("RefNotPermitted", field, message))
+    Referrer::gateway_api(from).check(view, kind, to).map_err(|message| Problem::new("RefNotPermitted", field, message))
 }

@@ -1,9 +1,9 @@
 //! A reference to another namespace needs a ReferenceGrant there (GEP-709).
 
-use gateway_types::{GrantFrom, GrantTo};
+use gateway_types::{GROUP, GrantFrom, GrantTo};
 
 use super::ReferenceView;
-use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectKind};
+use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, ObjectKind};
 
 /// The start of the error for a reference without a grant.
 pub(crate) const NOT_GRANTED: &str = "no valid ReferenceGrant allows the reference";
@@ -27,6 +27,11 @@ impl<'a> Referrer<'a> {
         Referrer { group: "networking.k8s.io", kind: ObjectKind::Ingress, namespace }
     }
 
+    /// Returns the referrer for an object of the Gateway API.
+    pub(crate) fn gateway_api(id: &'a ObjectId) -> Referrer<'a> {
+        Referrer { group: GROUP, kind: id.kind(), namespace: &id.key().namespace }
+    }
+
     pub(crate) fn route_policy(namespace: &'a str) -> Referrer<'a> {
         Referrer { group: "scalws.io", kind: ObjectKind::RoutePolicy, namespace }
     }
@@ -37,15 +42,25 @@ impl<'a> Referrer<'a> {
 
     /// Checks a reference to an object of the core group. The error does not reveal whether the object exists.
     pub(crate) fn check(self, view: &dyn GrantView, kind: ObjectKind, to: &NamespacedName) -> Result<(), String> {
-        let Referrer { group, kind: own_kind, namespace } = self;
-        if *namespace == *to.namespace {
+        if *self.namespace == *to.namespace {
             return Ok(());
         }
+        self.check_grants(view.grants(self.namespace, &to.namespace), kind, to)
+    }
+
+    /// Checks a reference to another namespace against the grants there.
+    pub(crate) fn check_grants(
+        self,
+        grants: Vec<&GatewayObject>,
+        kind: ObjectKind,
+        to: &NamespacedName,
+    ) -> Result<(), String> {
+        let Referrer { group, kind: own_kind, namespace } = self;
         let is_source = |one: &GrantFrom| one.group == group && one.kind == own_kind && one.namespace == namespace;
         let is_target = |one: &GrantTo| {
             one.group.is_empty() && one.kind == kind && one.name.as_deref().is_none_or(|name| *name == *to.name)
         };
-        let grants = view.grants(namespace, &to.namespace).into_iter().filter(|grant| {
+        let grants = grants.into_iter().filter(|grant| {
             matches!(
                 &grant.spec,
                 GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source) && spec.to.iter().any(is_target)

@@ -72,7 +72,9 @@ impl Engine {
                 Object::Namespace(_) => self.invalidate(&Key::Namespace(key.name.clone())),
                 Object::Gateway(grant) => {
                     for pair in grant_pairs(grant).into_iter() {
-                        self.invalidate(&Key::Grants(pair));
+                        let grants = Key::Grants(pair);
+                        self.note_grants_changed(&grants);
+                        self.invalidate(&grants);
                     }
                 }
             }
