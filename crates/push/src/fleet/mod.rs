@@ -387,8 +387,12 @@ impl Fleet {
 
     /// Returns the roots that an agent rejected. They are cleared when its `scalwsd` version changes.
     pub fn refusals(&mut self, agent: &Arc<str>, scalwsd_version: &str) -> &mut Refusals {
-        while self.refusals.len() >= REFUSING_AGENTS && !self.refusals.contains_key(agent) {
-            self.refusals.pop_first();
+        if self.refusals.len() >= REFUSING_AGENTS && !self.refusals.contains_key(agent) {
+            // Every pod that ever connected has an entry, but few have rejected anything.
+            self.refusals.retain(|_, refusals| !refusals.is_empty());
+            if self.refusals.len() >= REFUSING_AGENTS {
+                self.refusals.pop_first();
+            }
         }
         let refusals = self.refusals.entry(Arc::clone(agent)).or_default();
         refusals.of_version(scalwsd_version);

@@ -44,6 +44,10 @@ impl Refusals {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.refused.is_empty()
+    }
+
     /// Records a rejection.
     pub fn add(&mut self, root: Digest, transient: bool, now: u64) {
         let position = self.refused.iter().position(|refused| refused.root == root);

@@ -219,6 +219,18 @@ fn history_is_bounded_and_an_old_base_is_forgotten() {
 }
 
 #[test]
+fn a_rejection_is_remembered_while_other_pods_come_and_go() {
+    let mut fleet = Fleet::new(1);
+    let agent = Arc::from("a");
+    let bad = Digest::of(b"bad");
+    fleet.refusals(&agent, "1.0").add(bad, false, 0);
+    for number in 0..40_000 {
+        fleet.refusals(&format!("pod-{number}").into(), "1.0").applied(&bad);
+    }
+    assert_eq!(fleet.refusals(&agent, "1.0").retry(&bad), Retry::Never);
+}
+
+#[test]
 fn only_transient_rejections_are_retried_with_backoff() {
     let mut fleet = Fleet::new(1);
     let (agent, bad, flaky) = (Arc::from("uid"), Digest::of(b"bad"), Digest::of(b"flaky"));
