@@ -13,8 +13,8 @@ use super::handle::WorkerHandle;
 use super::safeguards::StoredState;
 
 const KEY: &str = "state";
-/// The settings of a fleet are left out above this size, because the owner table shares the ConfigMap.
-const FLEET_BYTES_MAX: usize = 256 * 1024;
+/// The room for the settings of all fleets. The owner table shares the ConfigMap.
+const SETTINGS_BYTES_MAX: usize = 512 * 1024;
 /// The interval at which a follower reads the state while a rollout or a deletion is undecided.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -32,20 +32,25 @@ fn decode(bytes: &[u8]) -> StoredState {
     })
 }
 
+/// Leaves out the largest settings if not all fit, so that one fleet cannot take the room of the others.
 fn encode(state: &StoredState) -> Vec<u8> {
-    let mut state = state.clone();
-    state.fleets.retain(|fleet, good| {
-        let fits = serde_json::to_vec(good).is_ok_and(|bytes| bytes.len() <= FLEET_BYTES_MAX);
-        if !fits {
+    let size = |good| serde_json::to_vec(good).unwrap_or_default().len();
+    let mut sizes: Vec<_> = state.fleets.iter().map(|(fleet, good)| (size(good), fleet)).collect();
+    sizes.sort_unstable();
+    let mut stored = state.clone();
+    let mut total = 0;
+    for (bytes, fleet) in sizes {
+        total += bytes;
+        if total > SETTINGS_BYTES_MAX {
             tracing::warn!(
                 fleet,
                 repeats = true,
                 "the settings are too large to store; a restart cannot return to them"
             );
+            stored.fleets.remove(fleet);
         }
-        fits
-    });
-    serde_json::to_vec(&state).unwrap_or_default()
+    }
+    serde_json::to_vec(&stored).unwrap_or_default()
 }
 
 impl ClaimStore {
@@ -130,5 +135,22 @@ impl StateFile {
                 std::future::pending::<()>().await;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn large_settings_leave_room_for_small_ones_and_for_the_owner_table() {
+        let mut state = StoredState::default();
+        for (fleet, kib) in [("a", 200), ("b", 201), ("c", 202), ("d", 203), ("e", 204), ("small", 1)] {
+            let settings = json!({"headers": {"request": {"x": "x".repeat(kib << 10)}}});
+            state.fleets.insert(fleet.to_owned(), serde_json::from_value(json!({"settings": settings})).unwrap());
+        }
+        assert_eq!(Vec::from_iter(decode(&encode(&state)).fleets.into_keys()), ["a", "b", "small"]);
     }
 }
