@@ -1,4 +1,4 @@
-//! Supervises the controller's long-running tasks and threads (decision 0013).
+//! Supervises the controller's long-running tasks and threads (ADR 0013).
 //!
 //! The controller cannot work without any task of [`Tasks`], so the first one that ends or panics stops the replica.
 //! A task for one tenant's object runs under [`restart_on_panic`] instead, so that no tenant can stop a replica.

@@ -12,7 +12,7 @@ use crate::fleets::declared::Declared;
 use crate::report::{ExpectedPods, WorkloadPods};
 
 /// How long a pod verified at enrollment counts as existing before the watch reports it. This exceeds the watch timeout
-/// and, with the authorization interval, stays below the 10 s revocation bound (decision 0007).
+/// and, with the authorization interval, stays below the 10 s revocation bound (ADR 0007).
 const VERIFIED_TTL: Duration = Duration::from_secs(7);
 
 /// The pods that one watch covers.

@@ -70,7 +70,7 @@ impl DeletionGuard {
         self.cluster_id.as_deref()
     }
 
-    /// Sets the namespaces that lists omit from now on because they are excluded (decision 0005).
+    /// Sets the namespaces that lists omit from now on because they are excluded (ADR 0005).
     pub fn set_excluded(&mut self, namespaces: BTreeSet<Arc<str>>) {
         self.excluded = namespaces;
     }

@@ -122,7 +122,7 @@ impl KindGuard {
         self.known.sorted().into_iter().map(|(id, ())| id)
     }
 
-    /// Sets the namespaces that the next list omits because they are excluded (decision 0005).
+    /// Sets the namespaces that the next list omits because they are excluded (ADR 0005).
     pub fn set_excluded(&mut self, namespaces: &BTreeSet<Arc<str>>) {
         // A namespace can return during the pause without the objects that were withdrawn.
         if self.paused.is_none() {
@@ -267,7 +267,7 @@ impl KindGuard {
         let same_objects = before.is_some_and(|before| before.iter().eq(self.initial.keys()));
         let total = self.before.objects.saturating_sub(excluded);
         let empty = objects == 0 && total > 0 && !self.allow_empty;
-        // Nothing is published during this pause, not even endpoints, so a deletion must not cause it (decision 0005).
+        // Nothing is published during this pause, not even endpoints, so a deletion must not cause it (ADR 0005).
         let is_trusted = self.is_same_cluster && !missing;
         let shrinks = total >= GUARDED_FROM && objects * 2 < total;
         let equal_later =

@@ -1,4 +1,4 @@
-//! Makes a leader that cannot publish yield the Lease, because another replica may be able to (decision 0013).
+//! Makes a leader that cannot publish yield the Lease, because another replica may be able to (ADR 0013).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Counts the crashes of translation on each object, and replaces the objects that cause them (decision 0013).
+//! Counts the crashes of translation on each object, and replaces the objects that cause them (ADR 0013).
 
 use std::collections::BTreeMap;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! Runs the translation engine, and finds the objects that make it panic, crash or hang (decision 0013).
+//! Runs the translation engine, and finds the objects that make it panic, crash or hang (ADR 0013).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};

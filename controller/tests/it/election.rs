@@ -158,7 +158,7 @@ impl Simulation {
         match fault {
             Fault::Pause { index, ms } => self.candidates[index % count].paused_until = self.now + ms,
             // A candidate cannot see a Lease that is created and deleted between two polls, and could reuse its epoch.
-            // Only agents detect that (decision 0006).
+            // Only agents detect that (ADR 0006).
             Fault::Delete if self.now > self.made_at + 2_000 => self.server.lease = None,
             Fault::Delete => {}
             Fault::Restore(which) => {

@@ -7,7 +7,7 @@
 //! deadline.
 //!
 //! [`Evidence`] that the holder has failed shortens the wait. If the holder is alive after all, two replicas lead in
-//! different epochs until it next accesses the Lease (decision 0006).
+//! different epochs until it next accesses the Lease (ADR 0006).
 
 use push::limits;
 

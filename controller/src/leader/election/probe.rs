@@ -1,4 +1,4 @@
-//! Probes the holder of the Lease for [`Evidence`] that it has failed (decision 0006).
+//! Probes the holder of the Lease for [`Evidence`] that it has failed (ADR 0006).
 //!
 //! A follower polls `GET /identity` on the holder's metrics listener. A holder that has never responded yields no
 //! evidence, because a NetworkPolicy or a firewall may be in the way.

@@ -1,4 +1,4 @@
-//! Passes on the objects of a watched namespace only while the controller may read all of its kinds (decision 0005).
+//! Passes on the objects of a watched namespace only while the controller may read all of its kinds (ADR 0005).
 //!
 //! A tenant can delete the controller's RoleBinding. Without this gate, its 403 responses would block the initial sync
 //! and the cache verification of a new leader for all tenants. The gate does no I/O and reads no clock.

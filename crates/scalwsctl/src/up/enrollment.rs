@@ -1,4 +1,4 @@
-//! Provides the CA, join tokens and ports with which local agents enroll at a local controller (decision 0007).
+//! Provides the CA, join tokens and ports with which local agents enroll at a local controller (ADR 0007).
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;

@@ -1,4 +1,4 @@
-//! Decides from the outcomes of its requests when a member is an outlier, and when it gets a probe (decision 0026).
+//! Decides from the outcomes of its requests when a member is an outlier, and when it gets a probe (ADR 0026).
 //!
 //! Clients choose their URLs and when to cancel, so a failure alone proves nothing. It counts only if the member has
 //! sent no response to anyone since the attempt began, and any response clears the record. Times are milliseconds.

@@ -1,4 +1,4 @@
-//! A stand-in replaces a quarantined object. It is rejected but keeps its claims, so it fails closed (decision 0013).
+//! A stand-in replaces a quarantined object. It is rejected but keeps its claims, so it fails closed (ADR 0013).
 
 use std::collections::BTreeMap;
 

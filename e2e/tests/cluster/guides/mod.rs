@@ -17,7 +17,7 @@ use serde_json::Value;
 
 /// Makes bash run no program, and write the words of each command to a new file in `calls` instead.
 const RECORD: &str = r#"readonly PATH=/nonexistent calls=$PWD/calls
-export() { :; }
+enable -n export kill
 command_not_found_handle() { printf '%s\0' "$@" >"$calls/$BASHPID"; }
 "#;
 

@@ -1,4 +1,4 @@
-//! Holds the content of both journals in little memory, for the agent (decision 0004).
+//! Holds the content of both journals in little memory, for the agent (ADR 0004).
 //!
 //! A table has the buckets and digests of a [`crate::Tree`], but stores its entries in pages of bytes.
 

@@ -1,7 +1,7 @@
 //! Bounds the unauthenticated connections of a listener by evicting existing ones, never by refusing new ones.
 //!
 //! Any limit that refuses connections can be filled by an attacker, who may share an address with the agents or have
-//! many addresses. With eviction, holding connections open achieves nothing (decision 0007).
+//! many addresses. With eviction, holding connections open achieves nothing (ADR 0007).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};

@@ -1,4 +1,4 @@
-//! Implements HTTP/1 (RFC 9112) for client and member connections, on `httparse`. See decision 0023.
+//! Implements HTTP/1 (RFC 9112) for client and member connections, on `httparse`. See ADR 0023.
 //!
 //! No received byte is forwarded as framing: a message is parsed, and its head and length are written again.
 //!
