@@ -7,13 +7,15 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::images::{IMAGES, Image};
 use super::{CHECKSUMS, NOTES, empty_output, files, write_checksums};
 use crate::command::{self, program_at_root};
 use crate::version::VERSION;
 use crate::{repository, tools};
+
+const SIGNATURE: &str = "SHA256SUMS.sigstore.json";
 
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -44,24 +46,22 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let cosign = tools::COSIGN.find()?;
     let crane = tools::CRANE.find()?;
     let helm = tools::HELM.find()?;
+    for release in &options.releases {
+        let is_published = release.join(SIGNATURE).exists();
+        ensure!(!is_published, "{} is the output of publish; pass that of `cargo xtask release`", release.display());
+    }
     let output = empty_output(options.output.as_deref(), "published")?;
     for release in &options.releases {
-        collect(release, &output).with_context(|| format!("{} is not a complete release", release.display()))?;
+        collect(release, &output).with_context(|| format!("failed to read the release in {}", release.display()))?;
     }
-    write_checksums(&output)?;
-
     let scratch = files::recreate(repository::target().join("publish-layouts"))?;
-    let mut layouts = Vec::new();
+    let mut indexes = Vec::new();
     for image in &IMAGES {
-        layouts.push(unpack(image, &output, &scratch)?);
+        indexes.push(Index::merge(image, &output, &scratch, options.releases.len())?);
     }
-    let registry = &layouts[0][0].registry;
-    let is_one_registry = layouts.iter().flatten().all(|layout| layout.registry == *registry);
-    ensure!(is_one_registry, "the releases were built with different values of --registry");
-    let host = registry.split('/').next().unwrap_or_default();
-    if options.github {
-        log_in(&crane, host)?;
-    }
+    let registry = &indexes[0].registry;
+    pin_digests(&output.join("install.yaml"), &indexes)?;
+    write_checksums(&output)?;
 
     let sign = |arguments: &[&str]| {
         let mut sign = Command::new(&cosign);
@@ -71,8 +71,30 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         command::succeed(sign)
     };
-    for (image, layouts) in IMAGES.iter().zip(&layouts) {
-        sign(&["sign", "--recursive", &push_image(&crane, image, layouts)?])?;
+    // Without the annotation, the signature of any image or version would be valid for any other.
+    let sign_as = |name: &str, digest: &str| {
+        let annotation = format!("--annotations=ref={name}:{VERSION}");
+        sign(&["sign", "--recursive", &annotation, &format!("{registry}/{name}@{digest}")])
+    };
+    // This comes first, so that nothing is pushed if signing does not work.
+    let bundle = format!("--bundle={}", output.join(SIGNATURE).display());
+    sign(&["sign-blob", &output.join(CHECKSUMS).to_string_lossy(), &bundle])?;
+
+    let host = registry.split('/').next().unwrap_or_default();
+    if options.github {
+        log_in(&crane, host)?;
+    }
+    for Index { image, digest, .. } in &indexes {
+        let tag = image.reference(registry, VERSION);
+        let published = command::output(program_at_root(&crane, ["digest", &tag]));
+        let is_taken = published.is_ok_and(|published| published.trim() != digest);
+        ensure!(!is_taken, "{tag} already exists with other content; release a new version");
+    }
+    for Index { image, digest, layout, .. } in &indexes {
+        let reference = format!("{registry}/{}@{digest}", image.name);
+        command::succeed(program_at_root(&crane, ["push", "--index", &layout.to_string_lossy(), &reference]))?;
+        sign_as(image.name, digest)?;
+        command::succeed(program_at_root(&crane, ["tag", &reference, VERSION]))?;
     }
     for chart in ["scalws-crds", "scalws"] {
         let mut push = program_at_root(&helm, ["push"]);
@@ -85,13 +107,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let log = String::from_utf8_lossy(&pushed.stdout) + String::from_utf8_lossy(&pushed.stderr);
         let digest = log.lines().find_map(|line| line.strip_prefix("Digest: "));
         let digest = digest.with_context(|| format!("failed to push the chart {chart}: {log}"))?;
-        sign(&["sign", &format!("{registry}/charts/{chart}@{digest}")])?;
+        sign_as(&format!("charts/{chart}"), digest)?;
     }
-    let checksums = output.join(CHECKSUMS).display().to_string();
-    sign(&["sign-blob", &checksums, &format!("--bundle={checksums}.sigstore.json")])?;
 
     if options.github {
         let mut create = program_at_root("gh", ["release", "create", &format!("v{VERSION}"), "--verify-tag"]);
+        create.args(VERSION.contains('-').then_some("--prerelease"));
         create.arg("--notes-file").arg(output.join(NOTES)).args(files::list(&output)?);
         command::succeed(create)?;
     }
@@ -104,56 +125,69 @@ fn collect(release: &Path, output: &Path) -> Result<()> {
     let mut check = program_at_root("sha256sum", ["--check", "--strict", CHECKSUMS]);
     check.current_dir(release);
     for name in command::output(check)?.lines().filter_map(|line| line.strip_suffix(": OK")) {
-        files::copy(&release.join(name), &output.join(name))?;
+        let from = release.join(name);
+        let to = output.join(name);
+        // The packaged charts differ in their timestamps.
+        let conflicts = to.exists() && !name.ends_with(".tgz") && fs::read(&from)? != fs::read(&to)?;
+        ensure!(!conflicts, "{name} differs between the releases; build each from one commit, with one --registry");
+        files::copy(&from, &to)?;
     }
     Ok(())
 }
 
-/// An unpacked image of one architecture.
-struct Layout {
-    directory: PathBuf,
+/// The OCI layout of an image with all its architectures.
+struct Index {
+    image: &'static Image,
+    layout: PathBuf,
     /// The registry and path that the image was built for.
     registry: String,
     digest: String,
 }
 
-/// Unpacks the archives of `image` in `artifacts`, of which there must be at least one.
-fn unpack(image: &Image, artifacts: &Path, scratch: &Path) -> Result<Vec<Layout>> {
-    let prefix = format!("{}-{VERSION}-", image.name);
-    let mut layouts = Vec::new();
-    for archive in files::list(artifacts)? {
-        let name = archive.file_name().unwrap_or_default().to_string_lossy();
-        if !name.starts_with(&prefix) || !name.ends_with(".oci.tar") {
-            continue;
+impl Index {
+    /// Unpacks the archives of `image` in `artifacts` into one layout. There must be one for each of `architectures`.
+    fn merge(image: &'static Image, artifacts: &Path, scratch: &Path, architectures: usize) -> Result<Index> {
+        let layout = files::recreate(scratch.join(image.name))?;
+        let index_file = layout.join("index.json");
+        let prefix = format!("{}-{VERSION}-linux-", image.name);
+        let mut manifests = Vec::new();
+        let mut registry = String::new();
+        for archive in files::list(artifacts)? {
+            let name = archive.file_name().unwrap_or_default().to_string_lossy();
+            let Some(architecture) = name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(".oci.tar")) else {
+                continue;
+            };
+            let mut tar = program_at_root("tar", ["--extract", "--file"]);
+            tar.arg(&archive).current_dir(&layout);
+            command::output(tar)?;
+            let index: Value = serde_json::from_slice(&fs::read(&index_file)?)?;
+            let own = &index["manifests"][0];
+            let reference = own["annotations"]["org.opencontainers.image.ref.name"].as_str().unwrap_or_default();
+            registry = reference.rsplit_once('/').with_context(|| format!("{name} has no image name"))?.0.to_owned();
+            let platform = json!({ "os": "linux", "architecture": architecture });
+            manifests.push(json!({
+                "mediaType": own["mediaType"], "digest": own["digest"], "size": own["size"], "platform": platform,
+            }));
         }
-        let directory = files::recreate(scratch.join(&*name))?;
-        let mut tar = program_at_root("tar", ["--extract", "--file"]);
-        tar.arg(&archive).current_dir(&directory);
-        command::output(tar)?;
-        let index: Value = serde_json::from_slice(&fs::read(directory.join("index.json"))?)?;
-        let text = |pointer: &str| index.pointer(pointer).and_then(Value::as_str);
-        let reference = text("/manifests/0/annotations/org.opencontainers.image.ref.name");
-        let (registry, _) = reference.and_then(|text| text.rsplit_once('/')).context("an image has no name")?;
-        let digest = text("/manifests/0/digest").context("an image has no digest")?;
-        layouts.push(Layout { directory, registry: registry.to_owned(), digest: digest.to_owned() });
+        let found = manifests.len();
+        ensure!(found == architectures, "expected {architectures} files named {prefix}*.oci.tar, but found {found}");
+        let media_type = "application/vnd.oci.image.index.v1+json";
+        let index = json!({ "schemaVersion": 2, "mediaType": media_type, "manifests": manifests });
+        files::write(&index_file, &index.to_string())?;
+        let sum = command::output(program_at_root("sha256sum", [&index_file]))?;
+        let digest = format!("sha256:{}", sum.split(' ').next().unwrap_or_default());
+        Ok(Index { image, layout, registry, digest })
     }
-    ensure!(!layouts.is_empty(), "no file is named {prefix}*.oci.tar; publish from the commit that was built");
-    Ok(layouts)
 }
 
-/// Pushes each architecture and tags an index of them. Returns the index as `REGISTRY/NAME@DIGEST`.
-fn push_image(crane: &Path, image: &Image, layouts: &[Layout]) -> Result<String> {
-    let tag = image.reference(&layouts[0].registry, VERSION);
-    let mut index = program_at_root(crane, ["index", "append", "--tag", &tag]);
-    for layout in layouts {
-        let reference = format!("{}/{}@{}", layout.registry, image.name, layout.digest);
-        eprintln!("publish: pushing {reference}");
-        let mut push = program_at_root(crane, ["push"]);
-        push.arg(&layout.directory).arg(&reference);
-        command::output(push)?;
-        index.args(["--manifest", &reference]);
+/// Adds its digest to each image in a manifest, so that the file's checksum also covers the images.
+fn pin_digests(manifest: &Path, indexes: &[Index]) -> Result<()> {
+    let mut text = fs::read_to_string(manifest)?;
+    for Index { image, registry, digest, .. } in indexes {
+        let tag = image.reference(registry, VERSION);
+        text = text.replace(&tag, &format!("{tag}@{digest}"));
     }
-    Ok(command::output(index)?.trim().to_owned())
+    files::write(manifest, &text)
 }
 
 /// Writes the workflow's token to Docker's configuration, which cosign, crane and Helm read.

@@ -123,19 +123,29 @@ fn the_files_are_complete(published: &Path) -> Result<()> {
     ensure!(cli.contains("/completions/_scalwsctl"), "the CLI has no completions: {cli}");
     let install = fs::read_to_string(published.join("install.yaml"))?;
     ensure!(!install.contains("\nkind: Secret\n"), "every installation would share a Secret of install.yaml");
+    let is_pinned = |line: &str| !line.contains(REGISTRY) || line.contains("@sha256:");
+    ensure!(install.lines().all(is_pinned), "install.yaml has an image without a digest");
     Ok(())
 }
 
 fn verification_fails_after_tampering(user: &User, crane: &Path) -> Result<()> {
-    for (file, command) in [("install.yaml", "sha256sum"), ("SHA256SUMS", "cosign verify-blob")] {
-        let path = user.directory.join(file);
-        let original = fs::read_to_string(&path)?;
-        fs::write(&path, format!("{original}\n"))?;
+    let cli = files(user.directory, ".tar.gz", 1)?.remove(0);
+    for (path, command) in [(cli, "sha256sum"), (user.directory.join("SHA256SUMS"), "cosign verify-blob")] {
+        let original = fs::read(&path)?;
+        fs::write(&path, [&original[..], b"\n"].concat())?;
         user.is_stopped_by(command)?;
         fs::write(&path, original)?;
     }
     let image = format!("{REGISTRY}/scalws-proxy:{VERSION}");
     run(Command::new(crane).args(["mutate", "--entrypoint=/other", &image]))?;
+    user.is_stopped_by(&image)?;
+    // Another image of the release, with its valid signature.
+    let other = format!("{REGISTRY}/scalwsctl");
+    for tag in run(Command::new(crane).args(["ls", &other]))?.lines() {
+        run(Command::new(crane).args(["copy", &format!("{other}:{tag}"), &format!("{REGISTRY}/scalws-proxy:{tag}")]))?;
+    }
+    let mut verify = Command::new(user.cosign);
+    run(verify.args(["verify", "--key=cosign.pub", "--insecure-ignore-tlog", &image]).current_dir(user.directory))?;
     user.is_stopped_by(&image)
 }
 
@@ -179,5 +189,8 @@ fn the_install_guide_leads_from_a_signed_release_to_an_https_host() -> Result<()
         release.plane.kubectl(&["get", "all,roles,networkpolicies,pdb", "-l", "app.kubernetes.io/name=scalws"])?;
     ensure!(misplaced.is_empty(), "objects in the default namespace: {misplaced}");
     every_program_prints_the_version(&release.plane)?;
-    verification_fails_after_tampering(&user, crane.as_ref())
+    verification_fails_after_tampering(&user, crane.as_ref())?;
+    let again = run(in_directory(&xtask()?).args(["publish", "--key=cosign.key", "--output=again", "built"]));
+    ensure!(again.is_err_and(|error| error.to_string().contains("already exists")), "a published tag was moved");
+    Ok(())
 }
