@@ -47,6 +47,7 @@ echo 1 >/proc/sys/net/ipv4/ip_forward
 echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
 echo 1 >/proc/sys/net/ipv6/ip_nonlocal_bind
 # Without this, Service traffic between pods on one bridge gets responses from the wrong address.
+[ -e /proc/sys/net/bridge ] || modprobe br_netfilter 2>/dev/null || true
 echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables 2>/dev/null || true
 
 pki=$state/pki
@@ -88,12 +89,17 @@ fi
 if [ "$NODE" -gt 0 ]; then
   cg=/cluster-$hostpid
   echo "$cg" >>"$state/cgroups"
-  for h in /sys/fs/cgroup/*/; do
-    mkdir -p "$h$cg"
-    for f in cpuset.cpus cpuset.mems; do # cgroup v1: empty in a new group, and then nothing may run there
-      if [ -e "$h$cg/$f" ]; then cat "$h$f" >"$h$cg/$f"; fi
+  if [ -e /sys/fs/cgroup/cgroup.controllers ]; then # cgroup v2: a group has only the controllers that its parent enables
+    sed 's/[^ ]\+/+&/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control
+    mkdir -p "/sys/fs/cgroup$cg"
+  else
+    for h in /sys/fs/cgroup/*/; do
+      mkdir -p "$h$cg"
+      for f in cpuset.cpus cpuset.mems; do # empty in a new group, and then nothing may run there
+        if [ -e "$h$cg/$f" ]; then cat "$h$f" >"$h$cg/$f"; fi
+      done
     done
-  done
+  fi
   mkdir -p "$state/containerd$suffix" /var/lib/kubelet /var/log/pods /var/log/containers /run/cni/net.d
   mount -t tmpfs tmpfs /var/lib/kubelet
   mount -t tmpfs tmpfs /var/log/pods
