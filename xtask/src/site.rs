@@ -29,7 +29,10 @@ no-section-label = true
 smart-punctuation = false
 fold.enable = true
 print.enable = false
+additional-css = ["site.css"]
 "#;
+/// The reference pages have wide tables.
+const STYLE: &str = ":root { --content-max-width: 980px; }";
 
 pub(crate) fn run() -> Result<()> {
     let mdbook = tools::MDBOOK.find()?;
@@ -54,6 +57,7 @@ pub(crate) fn run() -> Result<()> {
     }
     fs::write(site.join("src/SUMMARY.md"), summary)?;
     fs::write(site.join("book.toml"), BOOK)?;
+    fs::write(site.join("site.css"), STYLE)?;
     let mut build = program_at_root(mdbook, ["build"]);
     build.arg(&site);
     command::succeed(build)?;

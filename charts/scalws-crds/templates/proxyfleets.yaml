@@ -119,7 +119,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
-                - message: was renamed to settings; see CHANGELOG.md
+                - message: was renamed to settings
                   rule: "false"
               listeners:
                 description: "The ports that the proxies listen on: one HTTP and one HTTPS. Defaults to 80 and 443."
@@ -176,7 +176,7 @@ spec:
                     description: Not valid any more.
                     type: string
                     x-kubernetes-validations:
-                    - message: was renamed to accessLogFormat; see CHANGELOG.md
+                    - message: was renamed to accessLogFormat
                       rule: "false"
                   accessLogFormat:
                     description: The access log format (`log-format-upstream`, `disable-access-log`).
@@ -189,7 +189,7 @@ spec:
                     description: Not valid any more.
                     type: string
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.annotationsPrefix; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.annotationsPrefix
                       rule: "false"
                   blockedSourceRanges:
                     description: >-
@@ -209,7 +209,7 @@ spec:
                       x-kubernetes-int-or-string: true
                     type: array
                     x-kubernetes-validations:
-                    - message: was renamed to blockedSourceRanges; see CHANGELOG.md
+                    - message: was renamed to blockedSourceRanges
                       rule: "false"
                   blockedUserAgents:
                     description: >-
@@ -228,7 +228,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to bodyTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to bodyTimeoutSeconds
                           rule: "false"
                       bodyTimeoutSeconds:
                         description: >-
@@ -242,7 +242,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to headerTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to headerTimeoutSeconds
                           rule: "false"
                       headerTimeoutSeconds:
                         description: >-
@@ -256,7 +256,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to keepAliveTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to keepAliveTimeoutSeconds
                           rule: "false"
                       keepAliveTimeoutSeconds:
                         description: >-
@@ -278,7 +278,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to sendTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to sendTimeoutSeconds
                           rule: "false"
                       sendTimeoutSeconds:
                         description: How long a client may accept nothing of a response, in seconds.
@@ -290,7 +290,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to streamIdleTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to streamIdleTimeoutSeconds
                           rule: "false"
                       streamIdleTimeoutSeconds:
                         description: How long a TCP or TLS stream may carry no data, in seconds.
@@ -302,7 +302,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to udpIdleTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to udpIdleTimeoutSeconds
                           rule: "false"
                       udpIdleTimeoutSeconds:
                         description: How long a UDP flow may carry no datagram, in seconds.
@@ -372,7 +372,7 @@ spec:
                         description: Not valid any more.
                         type: string
                         x-kubernetes-validations:
-                        - message: was renamed to serviceName; see CHANGELOG.md
+                        - message: was renamed to serviceName
                           rule: "false"
                       serviceName:
                         description: The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
@@ -399,7 +399,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.defaults; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.defaults
                       rule: "false"
                   forwarded:
                     description: Trusted proxies in front of the fleet.
@@ -472,7 +472,7 @@ spec:
                         description: Not valid any more.
                         type: string
                         x-kubernetes-validations:
-                        - message: was renamed to signinURL; see CHANGELOG.md
+                        - message: was renamed to signinURL
                           rule: "false"
                       signinRedirectParam:
                         description: >-
@@ -562,7 +562,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to maxAgeSeconds; see CHANGELOG.md
+                        - message: was renamed to maxAgeSeconds
                           rule: "false"
                       maxAgeSeconds:
                         description: The max-age directive, in seconds (`hsts-max-age`).
@@ -591,7 +591,7 @@ spec:
                               x-kubernetes-int-or-string: true
                             type: array
                             x-kubernetes-validations:
-                            - message: was renamed to spec.settings.defaultAllowSourceRanges; see CHANGELOG.md
+                            - message: was renamed to spec.settings.defaultAllowSourceRanges
                               rule: "false"
                           customHTTPErrors:
                             description: >-
@@ -610,7 +610,7 @@ spec:
                               x-kubernetes-int-or-string: true
                             type: array
                             x-kubernetes-validations:
-                            - message: was renamed to customHTTPErrors; see CHANGELOG.md
+                            - message: was renamed to customHTTPErrors
                               rule: "false"
                           denylistSourceRange:
                             description: Not valid any more.
@@ -618,13 +618,13 @@ spec:
                               x-kubernetes-int-or-string: true
                             type: array
                             x-kubernetes-validations:
-                            - message: was renamed to spec.settings.defaultDenySourceRanges; see CHANGELOG.md
+                            - message: was renamed to spec.settings.defaultDenySourceRanges
                               rule: "false"
                           enableOpentelemetry:
                             description: Not valid any more.
                             type: boolean
                             x-kubernetes-validations:
-                            - message: was renamed to spec.settings.tracing.enabled; see CHANGELOG.md
+                            - message: was renamed to spec.settings.tracing.enabled
                               rule: "false"
                           forceSSLRedirect:
                             description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
@@ -633,13 +633,13 @@ spec:
                             description: Not valid any more.
                             type: boolean
                             x-kubernetes-validations:
-                            - message: was renamed to forceSSLRedirect; see CHANGELOG.md
+                            - message: was renamed to forceSSLRedirect
                               rule: "false"
                           opentelemetryTrustIncomingSpan:
                             description: Not valid any more.
                             type: boolean
                             x-kubernetes-validations:
-                            - message: was renamed to spec.settings.tracing.trustIncomingSpan; see CHANGELOG.md
+                            - message: was renamed to spec.settings.tracing.trustIncomingSpan
                               rule: "false"
                           preserveTrailingSlash:
                             description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
@@ -648,7 +648,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyBodySizeBytes; see CHANGELOG.md
+                            - message: was renamed to proxyBodySizeBytes
                               rule: "false"
                           proxyBodySizeBytes:
                             description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
@@ -660,7 +660,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyBufferSizeBytes; see CHANGELOG.md
+                            - message: was renamed to proxyBufferSizeBytes
                               rule: "false"
                           proxyBufferSizeBytes:
                             description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
@@ -675,7 +675,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyConnectTimeoutSeconds; see CHANGELOG.md
+                            - message: was renamed to proxyConnectTimeoutSeconds
                               rule: "false"
                           proxyConnectTimeoutSeconds:
                             description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
@@ -707,7 +707,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyNextUpstreamTimeoutSeconds; see CHANGELOG.md
+                            - message: was renamed to proxyNextUpstreamTimeoutSeconds
                               rule: "false"
                           proxyNextUpstreamTimeoutSeconds:
                             description: >-
@@ -727,7 +727,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyReadTimeoutSeconds; see CHANGELOG.md
+                            - message: was renamed to proxyReadTimeoutSeconds
                               rule: "false"
                           proxyReadTimeoutSeconds:
                             description: >-
@@ -746,7 +746,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxySendTimeoutSeconds; see CHANGELOG.md
+                            - message: was renamed to proxySendTimeoutSeconds
                               rule: "false"
                           proxySendTimeoutSeconds:
                             description: >-
@@ -803,7 +803,7 @@ spec:
                     description: Not valid any more.
                     type: integer
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.limitStatusCode; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.limitStatusCode
                       rule: "false"
                   noAuthPaths:
                     description: >-
@@ -821,7 +821,7 @@ spec:
                       x-kubernetes-int-or-string: true
                     type: array
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.noRedirectPaths; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.noRedirectPaths
                       rule: "false"
                   proxyProtocol:
                     description: Not valid any more.
@@ -829,7 +829,7 @@ spec:
                       x-kubernetes-int-or-string: true
                     type: array
                     x-kubernetes-validations:
-                    - message: was renamed to proxyProtocolSourceRanges; see CHANGELOG.md
+                    - message: was renamed to proxyProtocolSourceRanges
                       rule: "false"
                   proxyProtocolSourceRanges:
                     description: >-
@@ -867,7 +867,7 @@ spec:
                     description: Not valid any more.
                     type: integer
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.redirectStatusCode; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.redirectStatusCode
                       rule: "false"
                   tenancy:
                     description: Permissions and limits of namespaces.
@@ -1321,7 +1321,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
-                - message: was renamed to settings; see CHANGELOG.md
+                - message: was renamed to settings
                   rule: "false"
               internalService:
                 description: >-
@@ -1540,7 +1540,7 @@ spec:
                     description: Not valid any more.
                     type: string
                     x-kubernetes-validations:
-                    - message: was renamed to accessLogFormat; see CHANGELOG.md
+                    - message: was renamed to accessLogFormat
                       rule: "false"
                   accessLogFormat:
                     description: The access log format (`log-format-upstream`, `disable-access-log`).
@@ -1553,7 +1553,7 @@ spec:
                     description: Not valid any more.
                     type: string
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.annotationsPrefix; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.annotationsPrefix
                       rule: "false"
                   blockedSourceRanges:
                     description: >-
@@ -1573,7 +1573,7 @@ spec:
                       x-kubernetes-int-or-string: true
                     type: array
                     x-kubernetes-validations:
-                    - message: was renamed to blockedSourceRanges; see CHANGELOG.md
+                    - message: was renamed to blockedSourceRanges
                       rule: "false"
                   blockedUserAgents:
                     description: >-
@@ -1592,7 +1592,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to bodyTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to bodyTimeoutSeconds
                           rule: "false"
                       bodyTimeoutSeconds:
                         description: >-
@@ -1606,7 +1606,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to headerTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to headerTimeoutSeconds
                           rule: "false"
                       headerTimeoutSeconds:
                         description: >-
@@ -1620,7 +1620,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to keepAliveTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to keepAliveTimeoutSeconds
                           rule: "false"
                       keepAliveTimeoutSeconds:
                         description: >-
@@ -1642,7 +1642,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to sendTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to sendTimeoutSeconds
                           rule: "false"
                       sendTimeoutSeconds:
                         description: How long a client may accept nothing of a response, in seconds.
@@ -1654,7 +1654,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to streamIdleTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to streamIdleTimeoutSeconds
                           rule: "false"
                       streamIdleTimeoutSeconds:
                         description: How long a TCP or TLS stream may carry no data, in seconds.
@@ -1666,7 +1666,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to udpIdleTimeoutSeconds; see CHANGELOG.md
+                        - message: was renamed to udpIdleTimeoutSeconds
                           rule: "false"
                       udpIdleTimeoutSeconds:
                         description: How long a UDP flow may carry no datagram, in seconds.
@@ -1736,7 +1736,7 @@ spec:
                         description: Not valid any more.
                         type: string
                         x-kubernetes-validations:
-                        - message: was renamed to serviceName; see CHANGELOG.md
+                        - message: was renamed to serviceName
                           rule: "false"
                       serviceName:
                         description: The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
@@ -1763,7 +1763,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.defaults; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.defaults
                       rule: "false"
                   forwarded:
                     description: Trusted proxies in front of the fleet.
@@ -1836,7 +1836,7 @@ spec:
                         description: Not valid any more.
                         type: string
                         x-kubernetes-validations:
-                        - message: was renamed to signinURL; see CHANGELOG.md
+                        - message: was renamed to signinURL
                           rule: "false"
                       signinRedirectParam:
                         description: >-
@@ -1926,7 +1926,7 @@ spec:
                         description: Not valid any more.
                         type: integer
                         x-kubernetes-validations:
-                        - message: was renamed to maxAgeSeconds; see CHANGELOG.md
+                        - message: was renamed to maxAgeSeconds
                           rule: "false"
                       maxAgeSeconds:
                         description: The max-age directive, in seconds (`hsts-max-age`).
@@ -1955,7 +1955,7 @@ spec:
                               x-kubernetes-int-or-string: true
                             type: array
                             x-kubernetes-validations:
-                            - message: was renamed to spec.settings.defaultAllowSourceRanges; see CHANGELOG.md
+                            - message: was renamed to spec.settings.defaultAllowSourceRanges
                               rule: "false"
                           customHTTPErrors:
                             description: >-
@@ -1974,7 +1974,7 @@ spec:
                               x-kubernetes-int-or-string: true
                             type: array
                             x-kubernetes-validations:
-                            - message: was renamed to customHTTPErrors; see CHANGELOG.md
+                            - message: was renamed to customHTTPErrors
                               rule: "false"
                           denylistSourceRange:
                             description: Not valid any more.
@@ -1982,13 +1982,13 @@ spec:
                               x-kubernetes-int-or-string: true
                             type: array
                             x-kubernetes-validations:
-                            - message: was renamed to spec.settings.defaultDenySourceRanges; see CHANGELOG.md
+                            - message: was renamed to spec.settings.defaultDenySourceRanges
                               rule: "false"
                           enableOpentelemetry:
                             description: Not valid any more.
                             type: boolean
                             x-kubernetes-validations:
-                            - message: was renamed to spec.settings.tracing.enabled; see CHANGELOG.md
+                            - message: was renamed to spec.settings.tracing.enabled
                               rule: "false"
                           forceSSLRedirect:
                             description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
@@ -1997,13 +1997,13 @@ spec:
                             description: Not valid any more.
                             type: boolean
                             x-kubernetes-validations:
-                            - message: was renamed to forceSSLRedirect; see CHANGELOG.md
+                            - message: was renamed to forceSSLRedirect
                               rule: "false"
                           opentelemetryTrustIncomingSpan:
                             description: Not valid any more.
                             type: boolean
                             x-kubernetes-validations:
-                            - message: was renamed to spec.settings.tracing.trustIncomingSpan; see CHANGELOG.md
+                            - message: was renamed to spec.settings.tracing.trustIncomingSpan
                               rule: "false"
                           preserveTrailingSlash:
                             description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
@@ -2012,7 +2012,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyBodySizeBytes; see CHANGELOG.md
+                            - message: was renamed to proxyBodySizeBytes
                               rule: "false"
                           proxyBodySizeBytes:
                             description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
@@ -2024,7 +2024,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyBufferSizeBytes; see CHANGELOG.md
+                            - message: was renamed to proxyBufferSizeBytes
                               rule: "false"
                           proxyBufferSizeBytes:
                             description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
@@ -2039,7 +2039,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyConnectTimeoutSeconds; see CHANGELOG.md
+                            - message: was renamed to proxyConnectTimeoutSeconds
                               rule: "false"
                           proxyConnectTimeoutSeconds:
                             description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
@@ -2071,7 +2071,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyNextUpstreamTimeoutSeconds; see CHANGELOG.md
+                            - message: was renamed to proxyNextUpstreamTimeoutSeconds
                               rule: "false"
                           proxyNextUpstreamTimeoutSeconds:
                             description: >-
@@ -2091,7 +2091,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxyReadTimeoutSeconds; see CHANGELOG.md
+                            - message: was renamed to proxyReadTimeoutSeconds
                               rule: "false"
                           proxyReadTimeoutSeconds:
                             description: >-
@@ -2110,7 +2110,7 @@ spec:
                             description: Not valid any more.
                             type: integer
                             x-kubernetes-validations:
-                            - message: was renamed to proxySendTimeoutSeconds; see CHANGELOG.md
+                            - message: was renamed to proxySendTimeoutSeconds
                               rule: "false"
                           proxySendTimeoutSeconds:
                             description: >-
@@ -2167,7 +2167,7 @@ spec:
                     description: Not valid any more.
                     type: integer
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.limitStatusCode; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.limitStatusCode
                       rule: "false"
                   noAuthPaths:
                     description: >-
@@ -2185,7 +2185,7 @@ spec:
                       x-kubernetes-int-or-string: true
                     type: array
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.noRedirectPaths; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.noRedirectPaths
                       rule: "false"
                   proxyProtocol:
                     description: Not valid any more.
@@ -2193,7 +2193,7 @@ spec:
                       x-kubernetes-int-or-string: true
                     type: array
                     x-kubernetes-validations:
-                    - message: was renamed to proxyProtocolSourceRanges; see CHANGELOG.md
+                    - message: was renamed to proxyProtocolSourceRanges
                       rule: "false"
                   proxyProtocolSourceRanges:
                     description: >-
@@ -2231,7 +2231,7 @@ spec:
                     description: Not valid any more.
                     type: integer
                     x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.redirectStatusCode; see CHANGELOG.md
+                    - message: was renamed to spec.settings.ingress.redirectStatusCode
                       rule: "false"
                   tenancy:
                     description: Permissions and limits of namespaces.

@@ -567,6 +567,10 @@ fn add_fields(root: &Value, schema: &Value, path: &str, lines: &mut BTreeSet<Str
     lines.extend(leaves.map(|name| format!("{path} {name}")));
     lines.extend(schema["enum"].as_array().into_iter().flatten().map(|value| format!("{path} = {value}")));
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        // A field that only rejects an old name.
+        if field["x-kubernetes-validations"][0]["rule"] == "false" {
+            continue;
+        }
         let before = lines.len();
         add_fields(root, field, &format!("{path}.{name}"), lines);
         if lines.len() == before {

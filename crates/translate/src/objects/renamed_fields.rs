@@ -40,7 +40,7 @@ const RENAMED: [(&str, &str, &str); 30] = [
 pub(super) fn message(field: &str) -> Option<String> {
     let path = field.strip_prefix("spec.")?;
     let (.., new) = RENAMED.iter().find(|(old, ..)| *old == path)?;
-    Some(format!("was renamed to {new}; see CHANGELOG.md"))
+    Some(format!("was renamed to {new}"))
 }
 
 /// Makes the schema of a spec reject the old names. The API server would otherwise drop them silently.
