@@ -33,14 +33,6 @@ fn guides() -> Result<Vec<(PathBuf, String)>> {
     Ok(guides)
 }
 
-fn manifests(guide: &str) -> Vec<String> {
-    let blocks = markdown::blocks(guide).into_iter();
-    blocks
-        .filter(|(language, text)| *language == "yaml" && text.contains("apiVersion:"))
-        .map(|(_, text)| text)
-        .collect()
-}
-
 /// Returns the words of each program that bash would run for `script`.
 fn calls(script: &str) -> Result<Vec<Vec<String>>> {
     let directory = tempfile::tempdir()?;
@@ -48,6 +40,7 @@ fn calls(script: &str) -> Result<Vec<Vec<String>>> {
     fs::create_dir(&calls)?;
     // A path would bypass the search for the program.
     let script = script.replace("examples/shop/bad-change.sh", "bad-change.sh");
+    let script = script.replace("REGISTRY", "registry.test");
     let mut bash = Command::new("bash");
     bash.arg("-c").arg(format!("{RECORD}{script}\nwait")).current_dir(&directory).stdin(Stdio::null());
     let errors = bash.output()?.stderr;
@@ -64,31 +57,33 @@ fn parses(program: &Path, arguments: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Renders this clone's version of `chart` with the `--set` flags among `arguments`.
-fn renders(chart: &str, arguments: &[&str], values: Option<&Path>) -> Result<()> {
+/// Renders this clone's version of `chart`.
+fn renders(chart: &str, flags: &[String]) -> Result<()> {
     let chart = charts(chart.rsplit('/').next().unwrap_or_default());
     let mut template = vec!["template", "scalws", &chart, "--kube-version=1.31.0"];
     template.push("--api-versions=gateway.networking.k8s.io/v1,gateway.networking.k8s.io/v1/GatewayClass");
-    for (at, word) in arguments.iter().enumerate() {
-        if ["--set", "--set-string", "--set-json"].contains(word) {
-            template.extend(&arguments[at..at + 2]);
-        } else if word.starts_with("--set=") {
-            template.push(word);
-        }
-    }
-    if let Some(values) = values {
-        template.extend(["--values", values.to_str().context("the path is not UTF-8")?]);
-    }
+    template.extend(flags.iter().map(String::as_str));
     helm(&template)?.map(drop).map_err(anyhow::Error::msg)
 }
 
-fn check_command(words: &[&str], programs: &Path) -> Result<()> {
+/// `values` has the flags for the guide's values files and earlier `--set` flags, which an upgrade may reuse.
+fn check_command(words: &[&str], programs: &Path, values: &mut Vec<String>) -> Result<()> {
     match words {
         ["kubectl", "scalws", arguments @ ..] => parses(&program("scalwsctl")?, arguments),
         ["cargo", "xtask", arguments @ ..] => parses(&xtask()?, arguments),
         ["helm", "install" | "upgrade", _, chart, arguments @ ..] => {
             parses(&programs.join("helm"), &words[1..])?;
-            renders(chart, arguments, None)
+            if !arguments.contains(&"--reset-then-reuse-values") {
+                values.clear();
+            }
+            for (at, word) in arguments.iter().enumerate() {
+                if ["--set", "--set-string", "--set-json"].contains(word) {
+                    values.push(arguments[at..at + 2].join("="));
+                } else if word.starts_with("--set=") {
+                    values.push((*word).to_owned());
+                }
+            }
+            renders(chart, values)
         }
         [name @ ("helm" | "kubectl"), arguments @ ..] => parses(&programs.join(name), arguments),
         [name, arguments @ ..] if name.starts_with("scalws") => parses(&program(name)?, arguments),
@@ -100,17 +95,24 @@ fn check_command(words: &[&str], programs: &Path) -> Result<()> {
 fn check(guide: &str, programs: &Path) -> Result<(usize, Vec<String>)> {
     let mut count = 0;
     let mut errors = Vec::new();
+    let mut values = Vec::new();
+    let directory = tempfile::tempdir()?;
+    for (_, text) in markdown::blocks(guide).iter().filter(|(_, text)| text.starts_with("# values.yaml")) {
+        let file = directory.path().join(values.len().to_string());
+        fs::write(&file, text)?;
+        values.push(format!("--values={}", file.display()));
+        if let Err(error) = renders("scalws", &values) {
+            errors.push(format!("{text}: {error}"));
+        }
+    }
     for script in markdown::commands(guide) {
         for call in calls(&script).context(script)? {
             count += 1;
             let words: Vec<_> = call.iter().map(String::as_str).collect();
-            errors.extend(check_command(&words, programs).err().map(|error| format!("{}: {error}", call.join(" "))));
+            if let Err(error) = check_command(&words, programs, &mut values) {
+                errors.push(format!("{}: {error}", call.join(" ")));
+            }
         }
-    }
-    for (_, text) in markdown::blocks(guide).iter().filter(|(_, text)| text.starts_with("# values.yaml")) {
-        let file = tempfile::NamedTempFile::new()?;
-        fs::write(&file, text)?;
-        errors.extend(renders("scalws", &[], Some(file.path())).err().map(|error| format!("{text}: {error}")));
     }
     Ok((count, errors))
 }
@@ -147,7 +149,8 @@ mod nightly {
         plane.install_crds(&crds)?;
         plane.define_fleets()?;
         for (name, guide) in guides()? {
-            for manifest in manifests(&guide) {
+            let blocks = markdown::blocks(&guide).into_iter();
+            for (_, manifest) in blocks.filter(|(language, text)| *language == "yaml" && text.contains("apiVersion:")) {
                 for mut object in serde_saphyr::from_multiple::<Value>(&manifest)? {
                     // Flux is not installed.
                     if object["apiVersion"].as_str().is_some_and(|version| version.contains("fluxcd.io")) {
