@@ -136,7 +136,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let complete = || Ok(progress.staleness_samples() >= changes * agents as u64);
     until(LIMIT, "every agent acknowledges every change", complete).with_context(|| progress.describe())?;
     progress.check_updates()?;
-    let (traffic, counts, lags) = (traffic.stop()?, progress.counts(), progress.take_lags());
+    let traffic = traffic.stop()?;
+    let counts = progress.counts();
+    let lags = progress.take_lags();
     ensure!(counts.back == 0, "an agent went back to an older version");
     let roots = group.stop();
     let root = |path| {
