@@ -11,6 +11,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::guides::markdown;
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::release::{Release, charts};
 use e2e::cluster::{ControlPlane, Settings, built};
@@ -127,8 +128,9 @@ fn without_downtime(runtime: &Runtime, address: SocketAddr, steps: impl FnOnce()
 
 /// Returns the guide's first command that contains `part`. It uses the charts of the clone.
 fn command(part: &str) -> Result<String> {
-    let text = GUIDE.replace("\\\n", "").replace("oci://REGISTRY/", "").replace(" --version VERSION", "");
-    let mut commands = text.split("```").filter_map(|block| block.strip_prefix("sh\n")).flat_map(str::lines);
+    let text = markdown::commands(GUIDE).join("\n");
+    let text = text.replace("\\\n", "").replace("oci://REGISTRY/", "").replace(" --version VERSION", "");
+    let mut commands = text.lines();
     Ok(commands.find(|command| command.contains(part)).with_context(|| format!("the guide lacks `{part}`"))?.to_owned())
 }
 
