@@ -3,8 +3,8 @@
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 
-use crate::binaries;
 use crate::command::{self, cargo};
+use crate::{binaries, repository};
 
 /// The available benchmarks.
 #[derive(Clone, Copy, ValueEnum)]
@@ -45,7 +45,7 @@ enum Benchmark {
   cargo xtask bench push --parts churn     one part of a benchmark
   cargo xtask bench push -- --help         the options of a benchmark
 
-The first run builds the binaries with the `dist` profile, which takes about half an hour on two cores.")]
+The first run builds the binaries with the `dist` profile, which takes about an hour on two cores.")]
 pub(crate) struct Options {
     benchmark: Benchmark,
     /// Arguments passed to the benchmark
@@ -65,19 +65,21 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Footprint => "footprint",
         Benchmark::Cluster => "cluster",
         Benchmark::Combined => "combined",
-        Benchmark::Outage => {
-            command::succeed(cargo(["build", "--profile=dist", "-p", "e2e", "--bin", "echo-server"]))?;
-            "outage"
-        }
+        Benchmark::Outage => "outage",
         Benchmark::Counts => "counts",
         Benchmark::Policy => return run_in_proxy("policy", &options.args),
         Benchmark::Metrics => return run_in_proxy("route_metrics", &options.args),
     };
+    // Only the shipped binaries are worth the build time of the `dist` profile.
+    let mut bench = cargo(["run", "--release", "-p", "e2e", "--bin", "bench"]);
     if !matches!(options.benchmark, Benchmark::Translate | Benchmark::Counts) {
-        // The bench starts the shipped binaries.
-        binaries::build(binaries::Profile::Dist)?;
+        let shipped = binaries::build(binaries::Profile::Dist)?;
+        if matches!(options.benchmark, Benchmark::Outage) {
+            command::succeed(cargo(["build", "--release", "-p", "e2e", "--bin", "echo-server"]))?;
+            std::fs::copy(repository::target().join("release/echo-server"), shipped.join("echo-server"))?;
+        }
+        bench.env("SCALWS_BIN_DIR", shipped);
     }
-    let mut bench = cargo(["run", "--profile=dist", "-p", "e2e", "--bin", "bench"]);
     if matches!(options.benchmark, Benchmark::Counts) {
         bench.args(["--features", "count-allocations"]);
     }
@@ -87,7 +89,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// Runs a bench target of `scalwsd`.
 fn run_in_proxy(name: &str, args: &[String]) -> Result<()> {
-    let mut bench = cargo(["bench", "--profile=dist", "-p", "scalwsd", "--bench", name, "--"]);
+    let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", name, "--"]);
     bench.args(args);
     command::succeed(bench)
 }

@@ -1,7 +1,7 @@
 //! Keeps the subrequests of a namespace away from private addresses and from the endpoints of other namespaces.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use config::{MemberSetName, address};
@@ -13,12 +13,12 @@ const ALL_PORTS: u16 = 0;
 
 /// The addresses and ports in all member sets, each with the name of its set, which starts with the namespace.
 #[derive(Debug, Default)]
-pub(crate) struct KnownAddresses(RwLock<BTreeSet<(u128, u16, Arc<str>)>>);
+pub(crate) struct KnownAddresses(RwLock<BTreeSet<(Ipv6Addr, u16, Arc<str>)>>);
 
-fn key(address: IpAddr) -> u128 {
+fn key(address: IpAddr) -> Ipv6Addr {
     match address::canonical(address) {
-        IpAddr::V4(v4) => v4.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(v6) => v6.to_bits(),
+        IpAddr::V4(v4) => v4.to_ipv6_mapped(),
+        IpAddr::V6(v6) => v6,
     }
 }
 
