@@ -28,6 +28,8 @@ use tokio::time::MissedTickBehavior;
 const SECONDS: &str = "SCALWS_SOAK_SECONDS";
 /// The minimum duration in seconds for growth to be meaningful.
 const SETTLED: u64 = 300;
+/// The changes that fill the controller's histories, which hold up to 4,096 in ring buffers of twice that size.
+const WARM_UP_CHANGES: u32 = 8_400;
 const SEED: u64 = 44;
 /// The host whose certificate is rotated.
 const ROTATED_HOST: &str = "hands.example.com";
@@ -136,18 +138,25 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
     let (began, length) = (Instant::now(), Duration::from_secs(seconds));
     let mut rng = StdRng::seed_from_u64(SEED);
     let (mut series, mut events) = (Series::new(), BTreeMap::<&str, usize>::new());
+    let mut second_half: Option<Instant> = None;
     // Run each event once, and then at random.
     for round in 0.. {
-        if began.elapsed() >= length && round >= EVENTS {
+        if second_half.is_some_and(|began| began.elapsed() >= length / 2) {
             break;
         }
-        let late = round >= EVENTS && began.elapsed() > length / 2;
+        if second_half.is_none() && round >= EVENTS && began.elapsed() > length / 2 {
+            // A restarted controller grows until its histories are full.
+            let changes = if seconds >= SETTLED { WARM_UP_CHANGES } else { 1 };
+            at_rate(50, changes, |_| edit(&fixture, rng.random_range(0..20), &mut rng))?;
+            fixture.up.wait()?;
+            second_half = Some(Instant::now());
+        }
         let event = if round < EVENTS { round } else { rng.random_range(0..EVENTS) };
         let (name, victim) = match event {
             0 => ("edits", None),
             1 => ("rotations", None),
             // Keep the controller alive in the second half, so that its growth can be measured.
-            2 if !late => ("kill -9 of the controller", Some(("scalws-controller", ""))),
+            2 if second_half.is_none() => ("kill -9 of the controller", Some(("scalws-controller", ""))),
             2 | 3 => ("SIGSTOP of the controller", None),
             4 => ("kill -9 of an agent", Some(("scalws-agent", "proxy-0"))),
             5 | 6 => (ROLLING, None),
@@ -213,7 +222,9 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
         }
         fixture.up.wait().with_context(|| format!("after {name}"))?;
         fixture.wait_responses(30)?;
-        sample(&fixture, began.elapsed().as_secs_f64(), &mut series)?;
+        if let Some(began) = second_half {
+            sample(&fixture, began.elapsed().as_secs_f64(), &mut series)?;
+        }
     }
     let (crashes, handshake_crashes, handshakes) = (crashes.stop()?, handshake_crashes.stop()?, handshakes.stop()?);
     let report = fixture.end()?;
@@ -224,10 +235,8 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
     }
     let mut grown = Vec::new();
     for ((who, what), samples) in &series {
-        let half: Vec<(f64, f64)> =
-            samples.iter().filter(|s| s.0 * 2.0 > began.elapsed().as_secs_f64()).copied().collect();
-        let (Some(first), Some(last)) = (half.first(), half.last()) else { continue };
-        let (slope, time) = (slope(&half), last.0 - first.0);
+        let (Some(first), Some(last)) = (samples.first(), samples.last()) else { continue };
+        let (slope, time) = (slope(samples), last.0 - first.0);
         eprintln!("{who}: {} {what} at the end, {:+.1} an hour", last.1, slope * 3_600.0);
         let most = slack(what, first.1);
         if seconds >= SETTLED && slope * time > most && last.1 - first.1 > most {
@@ -296,9 +305,8 @@ async fn memory_is_flat_without_restarts() -> Result<()> {
     let traffic = Traffic::start(Plan { per_second: 80, kept: 4, max_in_flight: 4, ..Plan::of(targets) })?;
     let fixture = ShopFixture { shop, up, traffic };
 
-    // Fill the controller's histories. They hold 4,096 changes in ring buffers of twice that size, and at the steady
-    // rate would grow for 34 minutes.
-    let warm_up = if u64::from(seconds) >= SETTLED { 8_400 } else { 1 };
+    // At the steady rate, the controller's histories would grow for 34 minutes.
+    let warm_up = if u64::from(seconds) >= SETTLED { WARM_UP_CHANGES } else { 1 };
     let began = Instant::now();
     for round in 1..=warm_up {
         run_round(&fixture, &web, round).await?;
