@@ -1,6 +1,6 @@
 # For `promtool test rules`. Each alert is silent at first, fires, and clears.
 rule_files: [alerts.yaml]
-evaluation_interval: 1m
+evaluation_interval: 15s
 tests:
 - name: a stuck proxy fires across a failover and a state change; a briefly late one does not
   interval: 1m
@@ -19,6 +19,13 @@ tests:
         summary: Proxy edge-1 on node n1 of fleet a/b is not current.
         description: It may serve old routes and endpoints. Run `scalwsctl agents`.
   - {alertname: ScalwsProxyStuck, eval_time: 5m, exp_alerts: []}
+- name: a proxy that was late at the last scrape of a deleted controller pod is not stuck
+  interval: 1s
+  input_series:
+  # Prometheus marks the series of a removed target as stale after 2.1 scrape intervals of 15 s.
+  - {series: 'scalws_controller_agent_stuck{pod="controller-1",fleet="a/b",agent="edge-1",node="n1",state="lagging"}', values: 1 _x31 stale}
+  alert_rule_test:
+  - {alertname: ScalwsProxyStuck, eval_time: 30s, exp_alerts: []}
 - name: a fleet whose proxies are all absent is stuck; an empty one, or one that cannot serve one resource, is not
   interval: 1m
   input_series:

@@ -148,10 +148,11 @@ groups:
       runbook_url: docs/reference/alerts.md#scalwsdrainincomplete
       summary: A terminating proxy of fleet {{ $labels.fleet }} had connections that outlast its drain.
       description: WebSockets and streams are closed at the timeout. Raise `fleet.drain.timeoutSeconds` if clients do not reconnect.
-  # Drops the state and controller labels, so that the alert survives a state change or a failover.
+  # Drops the state and controller labels, so that the alert survives a state change or a failover. `for` must exceed
+  # two scrape intervals, because Prometheus keeps returning the last sample of a deleted controller pod for that long.
   - alert: ScalwsProxyStuck
     expr: max by (fleet, pod, node) (label_replace(scalws_controller_agent_stuck, "pod", "$1", "agent", "(.+)")) > 0
-    for: 30s
+    for: 1m
     labels: {severity: warning}
     annotations:
       runbook_url: docs/reference/alerts.md#scalwsproxystuck

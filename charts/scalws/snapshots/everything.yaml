@@ -1665,7 +1665,7 @@ spec:
           }} of fleet {{ $labels.fleet }} is not current.
       expr: max by (fleet, pod, node) (label_replace(scalws_controller_agent_stuck, "pod",
         "$1", "agent", "(.+)")) > 0
-      for: 30s
+      for: 1m
       labels:
         severity: warning
     - alert: ScalwsFleetStuck
