@@ -141,7 +141,7 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
     let mut second_half: Option<Instant> = None;
     // Run each event once, and then at random.
     for round in 0.. {
-        if second_half.is_some_and(|began| began.elapsed() >= length / 2) {
+        if second_half.is_some_and(|start| start.elapsed() >= length / 2) {
             break;
         }
         if second_half.is_none() && round >= EVENTS && began.elapsed() > length / 2 {
@@ -222,8 +222,8 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
         }
         fixture.up.wait().with_context(|| format!("after {name}"))?;
         fixture.wait_responses(30)?;
-        if let Some(began) = second_half {
-            sample(&fixture, began.elapsed().as_secs_f64(), &mut series)?;
+        if let Some(start) = second_half {
+            sample(&fixture, start.elapsed().as_secs_f64(), &mut series)?;
         }
     }
     let (crashes, handshake_crashes, handshakes) = (crashes.stop()?, handshake_crashes.stop()?, handshakes.stop()?);
@@ -236,7 +236,8 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
     let mut grown = Vec::new();
     for ((who, what), samples) in &series {
         let (Some(first), Some(last)) = (samples.first(), samples.last()) else { continue };
-        let (slope, time) = (slope(samples), last.0 - first.0);
+        let slope = slope(samples);
+        let time = last.0 - first.0;
         eprintln!("{who}: {} {what} at the end, {:+.1} an hour", last.1, slope * 3_600.0);
         let most = slack(what, first.1);
         if seconds >= SETTLED && slope * time > most && last.1 - first.1 > most {
