@@ -369,6 +369,7 @@ networkPolicies:
 # ServiceMonitor and PodMonitor. Requires the Prometheus Operator CRDs.
 serviceMonitor:
   enabled: false
+  # Keep it below 30s, or ScalwsProxyStuck can fire on the last sample of a deleted controller pod.
   interval: 15s
   scrapeTimeout: ""
   labels: {}
