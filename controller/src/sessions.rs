@@ -13,7 +13,7 @@ use push::{Version, limits};
 use tokio::sync::watch;
 use translate::FleetName;
 
-use crate::auth::Membership;
+use crate::auth::{Membership, Progress};
 use crate::fleets::convert;
 use crate::leader::epoch::Epochs;
 use crate::leader::leadership::Leadership;
@@ -69,10 +69,20 @@ impl Sessions {
 
     /// Before the initial sync the declarations are unknown, but sessions are parked and receive nothing.
     fn is_member(&self, agent: &AgentIdentity) -> bool {
-        let holds = |membership: &Membership| {
-            membership.is_member(agent, Instant::now()) || !self.publisher.fleets.is_published()
-        };
-        self.membership.as_ref().is_none_or(holds)
+        let Some(membership) = &self.membership else { return true };
+        membership.is_member(agent, || self.progress(agent), Instant::now()) || !self.publisher.fleets.is_published()
+    }
+
+    fn progress(&self, agent: &AgentIdentity) -> Progress {
+        if *self.lead.role.borrow() != Role::Leading {
+            return Progress::Parked;
+        }
+        let name = convert::fleet_name(&agent.fleet);
+        let Publisher { fleets, report, .. } = &self.publisher;
+        // Not the root: an old ACK has the same one if the class was restored and deleted again.
+        let latest = fleets.get(&name).map(|fleet| fleet.with(|fleet| fleet.version()));
+        let applied = report.read(|report| report.proxies().fleets().get(&name)?.agents.get(&agent.pod)?.applied);
+        if applied == latest { Progress::Acknowledged } else { Progress::Pending }
     }
 
     /// Raises the epoch above one that an agent has seen, persisting it first. The agent stays parked meanwhile.

@@ -29,7 +29,7 @@ const RENEW_RETRY: Duration = Duration::from_secs(30);
 const RENEW: Duration = Duration::from_secs(10);
 /// Enrollment may take this many times as long as a TLS handshake.
 const ENROLL_FACTOR: u32 = 3;
-/// After this many consecutive failures per candidate, the agent discards its certificate and enrolls again.
+/// After this many consecutive failures per candidate, the agent enrolls again before it connects.
 const FAILURES_BEFORE_REENROLL: usize = 3;
 
 /// An open stream for the driver. It replaces the previous stream.
@@ -74,6 +74,8 @@ impl Ended {
 struct Identity {
     credentials: Credentials,
     renew_at: Instant,
+    /// Whether so many connections have failed that the certificate may be the cause.
+    is_suspect: bool,
 }
 
 /// Obtains and renews the agent's certificate, which is kept only in memory.
@@ -88,14 +90,17 @@ struct Enrollment<B> {
 impl<B: Bootstrap> Enrollment<B> {
     /// Returns the certificate, renewing it if due. Falls back to the old one if renewal fails.
     async fn current(&mut self, address: &Addresses, limit: Duration) -> Result<Credentials, LinkError> {
-        let due = self.identity.as_ref().is_none_or(|identity| identity.renew_at <= Instant::now());
+        let due =
+            self.identity.as_ref().is_none_or(|identity| identity.is_suspect || identity.renew_at <= Instant::now());
         if due && let Err(e) = self.enroll(&address.enroll, limit).await {
+            // A pod whose fleet has lost its class cannot enroll, but must still learn that its routes are gone.
+            let is_refused = matches!(e, LinkError::Client(ClientError::Refused(_)));
             match &mut self.identity {
-                Some(identity) => {
+                Some(identity) if !identity.is_suspect || is_refused => {
                     tracing::warn!(error = %e, repeats = true, "failed to renew the certificate; retrying");
                     identity.renew_at = Instant::now() + RENEW_RETRY;
                 }
-                None => return Err(e),
+                _ => return Err(e),
             }
         }
         self.identity
@@ -114,7 +119,7 @@ impl<B: Bootstrap> Enrollment<B> {
         self.status.certificate_expiration.set(expiration(&credentials));
         let renew_at = Instant::now() + credentials.renew_after;
         self.cached_bundle = Some(credentials.ca_bundle.clone());
-        self.identity = Some(Identity { credentials, renew_at });
+        self.identity = Some(Identity { credentials, renew_at, is_suspect: false });
         Ok(())
     }
 
@@ -281,8 +286,10 @@ impl<B: Bootstrap> Connector<B> {
             Ok(link) => Ok(link),
             Err(e) => {
                 self.failures += 1;
-                if self.failures.is_multiple_of(FAILURES_BEFORE_REENROLL * self.candidates.len().max(1)) {
-                    self.enrollment.identity = None;
+                if self.failures.is_multiple_of(FAILURES_BEFORE_REENROLL * self.candidates.len().max(1))
+                    && let Some(identity) = &mut self.enrollment.identity
+                {
+                    identity.is_suspect = true;
                 }
                 tracing::warn!(
                     controller = attempt.address.push,
@@ -347,6 +354,9 @@ impl<B: Bootstrap> Connector<B> {
         self.candidates.ended(now, rng, end.served, &end.outcome());
         if end.served {
             self.failures = 0;
+            if let Some(identity) = &mut self.enrollment.identity {
+                identity.is_suspect = false;
+            }
         }
         let wait_ms = self.candidates.due().saturating_sub(now);
         let repeats = !end.served;

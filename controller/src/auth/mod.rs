@@ -14,3 +14,4 @@ pub mod running_pod;
 mod signing_keys;
 
 pub use membership::Membership;
+pub(crate) use membership::Progress;

@@ -28,7 +28,7 @@ pub struct Declaration {
     /// `ProxyFleet.spec.workload` or a Gateway's own Deployment, in the fleet's namespace. `None` for a fleet declared
     /// by a flag.
     pub workload: Option<Workload>,
-    /// Whether a class references the fleet, explicitly or as the default. Otherwise the fleet receives nothing.
+    /// Whether a class references the fleet, explicitly or as the default. Otherwise it has no routes or keys.
     pub consented: bool,
 }
 

@@ -9,7 +9,8 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
-use e2e::http_client::connected_agents;
+use e2e::http_client::{connected_agents, get};
+use e2e::process::send;
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::relay::{Relay, RelayMode};
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -20,6 +21,7 @@ use proto::v1::enrollment_client::EnrollmentClient;
 use proto::v1::{EnrollRequest, EnrollResponse};
 use push::grpc::client::{self, ClientError, Credentials};
 use push::grpc::tls;
+use rustix::process::Signal;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};
@@ -501,6 +503,51 @@ fn methods_reject_misused_tokens_and_certificates_of_deleted_pods() -> Result<()
     // As a control, the valid certificate opens a stream.
     fixture.runtime.block_on(client::connect(&format!("{CONTROLLER}:{PUSH}"), &good))?;
     eprintln!("{calls} calls of {} methods without valid credentials, all rejected", all.len());
+    Ok(())
+}
+
+#[test]
+fn a_proxy_that_is_slow_or_disconnected_when_its_class_is_deleted_still_removes_its_routes() -> Result<()> {
+    const RELAY: &str = "127.0.0.1:9445";
+    let Some(fixture) = start("a proxy at a real API server that misses the deletion of its class", &[])? else {
+        return Ok(());
+    };
+    let Fixture { plane, pod: controller, runtime, dir, .. } = &fixture;
+    let owners = deploy(plane, "proxies", "edge")?;
+    plane.create(&pod("proxies", "edge-1-a", owners))?;
+    plane.apply(&e2e::shop::ingress("tenant", "shop", "shop.example", "missing", 80).replace("nginx", "edge"))?;
+    let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
+    let address = RELAY.parse()?;
+    let relay = Relay::start(runtime.handle(), address, format!("{CONTROLLER}:{PUSH}").parse()?)?;
+    let ca_file = dir.path().join("ca.crt");
+    fs::write(&ca_file, controller.ca_bundle()?)?;
+    let proxy = Proxy::start(dir.path(), &[CONTROLLER.to_owned()], [ENROLL, address.port()], &ca_file, &token)?;
+    let wait = |what: &str, holds: &dyn Fn() -> Result<bool>| {
+        controller.until(TIMEOUT, what, holds).with_context(|| proxy.logs())
+    };
+    let responds = |status: u16| runtime.block_on(get(8080, "shop.example", "/")).is_ok_and(|it| it.status == status);
+
+    for is_disconnected in [true, false] {
+        plane.apply(CLASS)?;
+        wait("the route is served", &|| Ok(responds(503)))?;
+        if is_disconnected {
+            relay.set(RelayMode::Cut);
+            plane.kubectl(&["delete", "ingressclass", "edge"])?;
+            wait("the agent tries to replace its certificate", &|| Ok(proxy.logs().contains("enrollment refused")))?;
+            ensure!(responds(503), "the fault did not delay the push");
+            relay.set(RelayMode::Open);
+        } else {
+            let worker = proxy.worker()?.pid;
+            send(worker, Signal::STOP)?;
+            plane.kubectl(&["delete", "ingressclass", "edge"])?;
+            // sleep: an authorization check that keeps the stream cannot be observed. One runs every 2 s.
+            std::thread::sleep(Duration::from_secs(3));
+            ensure!(fixture.connected()? == 1, "the agent was revoked before its ACK");
+            send(worker, Signal::CONT)?;
+        }
+        wait("the route is removed", &|| Ok(responds(404)))?;
+        controller.until(REVOKED, "the agent is revoked after its ACK", || Ok(fixture.connected()? == 0))?;
+    }
     Ok(())
 }
 
