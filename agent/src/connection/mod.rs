@@ -88,7 +88,8 @@ struct Enrollment<B> {
 }
 
 impl<B: Bootstrap> Enrollment<B> {
-    /// Returns the certificate, renewing it if due. Falls back to the old one if renewal fails.
+    /// Returns the certificate, renewing it if due. If renewal fails, falls back to the old one; to a suspect one
+    /// only if enrollment was refused.
     async fn current(&mut self, address: &Addresses, limit: Duration) -> Result<Credentials, LinkError> {
         let due =
             self.identity.as_ref().is_none_or(|identity| identity.is_suspect || identity.renew_at <= Instant::now());

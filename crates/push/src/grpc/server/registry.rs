@@ -13,7 +13,7 @@ use crate::server_session::Role;
 use pki::AgentIdentity;
 
 /// Interval between authorization checks. Together with the shutdown grace period and watch latency, it must close a
-/// revoked stream within 10 s.
+/// revoked stream within 10 s. The handler decides when an agent counts as revoked (ADR 0007).
 const REAUTHORIZE: Duration = Duration::from_secs(2);
 
 /// The active sessions, at most one per agent.
