@@ -73,13 +73,13 @@ impl Estimate {
 }
 
 /// The right to poll a task once.
-pub(super) struct Turn {
-    _permits: Permits,
+pub(super) struct Turn<'a> {
+    _permits: Permits<'a>,
 }
 
-impl Turn {
+impl Turn<'_> {
     /// A turn that is ahead of all queues.
-    pub(super) const IMMEDIATE: Turn = Turn { _permits: [None, None, None] };
+    pub(super) const IMMEDIATE: Self = Turn { _permits: [None, None, None] };
 
     /// Calls `poll` and updates `estimate`, which falls slowly so that one short poll does not hide long ones.
     pub(super) fn run<T>(self, estimate: &mut Estimate, poll: impl FnOnce() -> T) -> T {
@@ -128,7 +128,7 @@ impl Scheduler {
         namespace: u64,
         estimate: Estimate,
         metrics: &BudgetMetrics,
-    ) -> Turn {
+    ) -> Turn<'_> {
         let began_ns = clock::now_ns();
         let permits = self.queues.acquire(client, namespace, estimate.0).await;
         let now_ns = clock::now_ns();

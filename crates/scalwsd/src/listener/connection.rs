@@ -10,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, watch};
 
 use super::client_stream::{ClientStream, ReadBurst};
+use super::shutdown::stopped;
 use super::{http1, http2};
 use crate::budget::{Charge, MeteredStream};
 use crate::handler::{Handler, Proxy};
@@ -24,6 +25,8 @@ use crate::tls::client_auth::PresentedChain;
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The metadata of an accepted connection.
+///
+/// It is passed in a `Box`, because each `async fn` keeps room for its arguments for as long as the connection is open.
 #[derive(Debug)]
 pub(super) struct Accepted {
     /// The client's address.
@@ -55,13 +58,12 @@ pub(super) enum Version {
 }
 
 /// Serves a connection without TLS: HTTP/2 if it begins with the preface, HTTP/1 otherwise.
-pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: MeteredStream, accepted: Accepted) {
-    let mut stop = accepted.stop.clone();
+pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: MeteredStream, accepted: Box<Accepted>) {
     let timeout = accepted.accepted_by.options.clients.header_timeout();
     let first = tokio::select! {
         first = tokio::time::timeout(timeout, detect_version(&mut io)) => first,
         // No request has arrived, so the connection can close immediately.
-        () = stopped(&mut stop) => return,
+        () = stopped(&accepted.stop) => return,
         () = accepted.charge.evicted() => return,
     };
     let Ok(Ok((first, version))) = first else { return };
@@ -69,14 +71,8 @@ pub(super) async fn serve_plain(proxy: Arc<Proxy>, mut io: MeteredStream, accept
 }
 
 /// Serves a connection after its TLS handshake.
-pub(super) async fn serve_tls(proxy: Arc<Proxy>, socket: impl Socket, accepted: Accepted, version: Version) {
+pub(super) async fn serve_tls(proxy: Arc<Proxy>, socket: impl Socket, accepted: Box<Accepted>, version: Version) {
     serve(proxy, Bytes::new(), socket, accepted, version, true).await;
-}
-
-/// Waits until shutdown is requested or the sender is dropped.
-pub(super) async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // The result holds a lock, which must not be held across an await.
-    let _stopped = stop.wait_for(|stop| *stop).await.is_ok();
 }
 
 /// Reads enough bytes to detect the HTTP/2 preface, and returns them.
@@ -96,7 +92,14 @@ async fn detect_version(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(Bytes,
     }
 }
 
-async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: Accepted, version: Version, tls: bool) {
+async fn serve(
+    proxy: Arc<Proxy>,
+    first: Bytes,
+    socket: impl Socket,
+    accepted: Box<Accepted>,
+    version: Version,
+    tls: bool,
+) {
     let Accepted {
         client,
         local,
@@ -107,8 +110,8 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         server_name,
         open,
         charge,
-        mut stop,
-    } = accepted;
+        stop,
+    } = *accepted;
     let limits = accepted_by.options.clients;
     let stream = ClientStream::new(first, socket, &limits, &charge);
     let peer = Arc::new(Peer {
@@ -123,10 +126,9 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
         shutdown_requested: Notify::new(),
         _open: open,
     });
-    let handler = Handler { proxy, accepted_by, draining: stop.clone() };
-    let stopped = stopped(&mut stop);
+    let handler = Handler { proxy, accepted_by, draining: stop };
     let result = match version {
-        Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, &charge, limits, stopped).await,
+        Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, &charge, &limits).await,
         Version::Http2 => {
             let allowance = Arc::<Allowance>::default();
             let burst = ReadBurst::default();
@@ -142,7 +144,7 @@ async fn serve(proxy: Arc<Proxy>, first: Bytes, socket: impl Socket, accepted: A
                 limits,
             };
             // Boxed, so that HTTP/1 connections do not pay for its size.
-            Box::pin(http2::serve(stream, context, stopped)).await
+            Box::pin(http2::serve(stream, context)).await
         }
     };
     if let Err(error) = result {

@@ -12,7 +12,8 @@ use tokio::io::AsyncWriteExt;
 use tokio_rustls::server::TlsStream;
 
 use super::client_hello;
-use super::connection::{Accepted, Version, serve_tls, stopped};
+use super::connection::{Accepted, Version, serve_tls};
+use super::shutdown::stopped;
 use super::stream::Stream;
 use crate::budget::{Cost, MeteredStream};
 use crate::handler::Proxy;
@@ -95,14 +96,13 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
 }
 
 /// Performs the handshake and serves the connection.
-pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, accepted: Accepted) {
-    let mut stop = accepted.stop.clone();
+pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, mut accepted: Box<Accepted>) {
     let mut memory = accepted.charge.reserve(Cost::HANDSHAKE_BYTES);
     let established = tokio::select! {
         // Boxed, so that the memory is freed after the handshake.
         established = tokio::time::timeout(TIMEOUT, Box::pin(handshake(&proxy, socket, &accepted))) => established,
         // No request has arrived, so the connection can close immediately.
-        () = stopped(&mut stop) => return,
+        () = stopped(&accepted.stop) => return,
         () = accepted.charge.evicted() => return,
     };
     memory.resize(Cost::TLS_BYTES);
@@ -112,7 +112,9 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, accepted: Ac
                 Some(b"h2") => Version::Http2,
                 _ => Version::Http1,
             };
-            serve_tls(proxy, socket, Accepted { client_auth, server_name, ..accepted }, version).await;
+            accepted.client_auth = client_auth;
+            accepted.server_name = server_name;
+            serve_tls(proxy, socket, accepted, version).await;
         }
         Ok(Ok(Established::Terminated(stream, socket))) => {
             Box::pin(stream.relay(&proxy, Connection::new(socket), true, accepted)).await;

@@ -16,6 +16,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::shutdown::stopped;
 use crate::budget::{Charge, Cost};
 use crate::clock;
 use crate::handler::Handler;
@@ -54,17 +55,15 @@ struct Client {
     is_rejected: bool,
 }
 
-/// Serves until the connection closes or is evicted. `stopped` starts a graceful shutdown.
+/// Serves until the connection closes or is evicted. It shuts down gracefully when the listener drains.
 pub(super) async fn serve(
     mut connection: Connection,
     handler: &Handler,
     peer: &Arc<Peer>,
     charge: &Charge,
-    limits: ClientLimits,
-    stopped: impl Future<Output = ()>,
+    limits: &ClientLimits,
 ) -> anyhow::Result<()> {
-    let result =
-        charge.unless_evicted(pin!(serve_requests(&mut connection, handler, peer, charge, limits, stopped))).await;
+    let result = charge.unless_evicted(pin!(serve_requests(&mut connection, handler, peer, charge, limits))).await;
     // A task that drains the request body may hold another handle.
     connection.close();
     result.unwrap_or(Ok(()))
@@ -75,11 +74,10 @@ async fn serve_requests(
     handler: &Handler,
     peer: &Arc<Peer>,
     charge: &Charge,
-    limits: ClientLimits,
-    stopped: impl Future<Output = ()>,
+    limits: &ClientLimits,
 ) -> anyhow::Result<()> {
     let mut shutdown = pin!(unconstrained(async {
-        stopped.await;
+        stopped(&handler.draining).await;
         sleep(KEEP_ALIVE_GRACE).await;
     }));
     let mut timer = pin!(sleep(limits.header_timeout()));

@@ -19,6 +19,7 @@ use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::client_stream::ReadBurst;
+use super::shutdown::stopped;
 use crate::budget::{Charge, ConnectionMemory, Cost, poll_turn};
 use crate::clock;
 use crate::handler::Handler;
@@ -52,13 +53,9 @@ impl ConnectionContext<'_> {
     }
 }
 
-/// Serves until the connection closes or is evicted. `stopped` starts a graceful shutdown.
-pub(super) async fn serve(
-    stream: impl Socket,
-    context: ConnectionContext<'_>,
-    stopped: impl Future<Output = ()>,
-) -> anyhow::Result<()> {
-    let ConnectionContext { peer, charge, limits, .. } = context;
+/// Serves until the connection closes or is evicted. It shuts down gracefully when the listener drains.
+pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -> anyhow::Result<()> {
+    let ConnectionContext { handler, peer, charge, limits, .. } = context;
     let _buffers = charge.reserve(Cost::HTTP2_BYTES);
     enable_keepalive(&stream.tcp().lock(), Duration::from_secs(30))?;
     let stream = Connection::new(stream);
@@ -76,7 +73,7 @@ pub(super) async fn serve(
     let mut connection = handshake??;
     let mut shutdown = pin!(async {
         tokio::select! {
-            () = stopped => {}
+            () = stopped(&handler.draining) => {}
             () = peer.shutdown_requested.notified() => {}
         }
     });

@@ -7,6 +7,7 @@ mod handshake;
 mod http1;
 mod http2;
 mod proxy_protocol;
+mod shutdown;
 mod stream;
 mod udp;
 
@@ -164,13 +165,12 @@ fn keeper_transport(name: ListenerName) -> process::sockets::Transport {
 }
 
 async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, stop: watch::Receiver<bool>) {
-    let mut stopping = stop.clone();
     let mut backoff = BACKOFF_MIN;
     loop {
         proxy.budget.pace().await;
         let result = tokio::select! {
             biased;
-            () = connection::stopped(&mut stopping) => return,
+            () = shutdown::stopped(&stop) => return,
             result = listener.accept() => result,
         };
         match result {
@@ -184,7 +184,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                 proxy.metrics().connections.inc();
                 let open = proxy.connections.track();
                 let stop = stop.clone();
-                let accepted = Accepted {
+                let accepted = Box::new(Accepted {
                     client,
                     listener: name,
                     accepted_by,
@@ -195,7 +195,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
                     open,
                     charge: proxy.budget.accept(client.ip()),
                     stop,
-                };
+                });
                 let stream = MeteredStream::new(stream, &accepted.charge);
                 if accepted.accepted_by.options.proxy_protocol.contains(client.ip()) {
                     accepted.charge.spawner().spawn(serve_proxy_protocol(Arc::clone(&proxy), stream, accepted));
@@ -215,7 +215,7 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
     }
 }
 
-fn serve(proxy: Arc<Proxy>, stream: MeteredStream, accepted: Accepted) {
+fn serve(proxy: Arc<Proxy>, stream: MeteredStream, accepted: Box<Accepted>) {
     let spawner = accepted.charge.spawner();
     match accepted.accepted_by.protocol {
         Protocol::Http => spawner.spawn(connection::serve_plain(proxy, stream, accepted)),
@@ -225,16 +225,18 @@ fn serve(proxy: Arc<Proxy>, stream: MeteredStream, accepted: Accepted) {
 }
 
 /// Serves a connection that must start with a PROXY protocol header.
-async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: MeteredStream, mut accepted: Accepted) {
+async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: MeteredStream, mut accepted: Box<Accepted>) {
     let header = tokio::select! {
         header = proxy_protocol::read(&mut stream) => header,
-        () = connection::stopped(&mut accepted.stop) => return,
+        () = shutdown::stopped(&accepted.stop) => return,
         () = accepted.charge.evicted() => return,
     };
     match header {
         Ok(Some(proxy_protocol::ProxyHeader { client, port })) => {
             accepted.charge.set_client(client.ip());
-            serve(proxy, stream, Accepted { client, proxy_protocol_port: Some(port), ..accepted })
+            accepted.client = client;
+            accepted.proxy_protocol_port = Some(port);
+            serve(proxy, stream, accepted)
         }
         Ok(None) => serve(proxy, stream, accepted),
         // Health checks disconnect without sending anything.
@@ -255,4 +257,20 @@ fn is_connection_error(error: &io::Error) -> bool {
         error.kind(),
         io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionRefused
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn future_size<F>(_: impl Fn(Arc<Proxy>, MeteredStream, Box<Accepted>) -> F) -> usize {
+        size_of::<F>()
+    }
+
+    /// The future is the largest allocation of an idle connection. The limit is a size class of mimalloc.
+    #[test]
+    fn the_future_of_a_connection_takes_at_most_1280_bytes() {
+        let sizes = [future_size(connection::serve_plain), future_size(handshake::serve)];
+        assert!(sizes.iter().all(|size| *size <= 1280), "{sizes:?}");
+    }
 }

@@ -34,7 +34,7 @@ pub(super) struct Stream {
 }
 
 /// Serves a connection of a raw listener.
-pub(super) async fn serve_raw(proxy: &Proxy, socket: MeteredStream, accepted: Accepted) {
+pub(super) async fn serve_raw(proxy: &Proxy, socket: MeteredStream, accepted: Box<Accepted>) {
     let stream = Stream::route(proxy, &proxy.snapshot.load(), &accepted, None, false);
     if let Some(mut stream) = stream
         && stream.prepare(&socket).await
@@ -97,7 +97,13 @@ impl Stream {
     /// Connects to a member and relays until both sides close. `is_plaintext` enables the pool's TLS settings.
     ///
     /// A stream has no graceful shutdown, so a drain waits for it.
-    pub(super) async fn relay(mut self, proxy: &Proxy, client: Connection, is_plaintext: bool, accepted: Accepted) {
+    pub(super) async fn relay(
+        mut self,
+        proxy: &Proxy,
+        client: Connection,
+        is_plaintext: bool,
+        accepted: Box<Accepted>,
+    ) {
         let charge = &accepted.charge;
         charge.begin_request(accepted.client.ip());
         charge.set_backend(self.backend.pool.id);

@@ -22,7 +22,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::connection::stopped;
+use super::shutdown::stopped;
 use crate::clock;
 use crate::handler::Proxy;
 use crate::snapshot::Snapshot;
@@ -76,12 +76,12 @@ impl Relay {
     }
 
     /// Relays until `stop`, and then only outstanding replies. Later datagrams wait in the socket for the next worker.
-    pub(super) async fn run(mut self, mut stop: watch::Receiver<bool>) {
+    pub(super) async fn run(mut self, stop: watch::Receiver<bool>) {
         let mut expiry = interval(EXPIRY_INTERVAL);
         expiry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while !*stop.borrow() {
             tokio::select! {
-                () = stopped(&mut stop) => break,
+                () = stopped(&stop) => break,
                 _ = expiry.tick() => self.flows.expire(),
                 Ok(_) = self.socket.readable() => self.relay_requests(),
                 Ok(_) = self.members.readable() => self.relay_replies(),
