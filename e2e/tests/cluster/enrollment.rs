@@ -10,6 +10,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use e2e::cluster::{API_RELAY, API_SERVER, CONTROLLER_RBAC, ControlPlane, DISCOVERY_TIMEOUT, Pod, Settings};
 use e2e::http_client::{connected_agents, get};
+use e2e::machine::network::Network;
 use e2e::process::send;
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::relay::{Relay, RelayMode};
@@ -514,7 +515,7 @@ fn a_proxy_that_is_slow_or_disconnected_when_its_class_is_deleted_still_removes_
     };
     let Fixture { plane, pod: controller, runtime, dir, .. } = &fixture;
     let owners = deploy(plane, "proxies", "edge")?;
-    plane.create(&pod("proxies", "edge-1-a", owners))?;
+    plane.create(&pod("proxies", "edge-1-a", owners.clone()))?;
     plane.apply(&e2e::shop::ingress("tenant", "shop", "shop.example", "missing", 80).replace("nginx", "edge"))?;
     let token = plane.pod_token("proxies", "edge", "edge-1-a")?;
     let address = RELAY.parse()?;
@@ -537,11 +538,19 @@ fn a_proxy_that_is_slow_or_disconnected_when_its_class_is_deleted_still_removes_
             ensure!(responds(503), "the fault did not delay the push");
             relay.set(RelayMode::Open);
         } else {
+            // One check covers all agents, so the revocation of a second one shows that it ran.
+            plane.create(&pod("proxies", "edge-1-b", owners.clone()))?;
+            let token = plane.pod_token("proxies", "edge", "edge-1-b")?;
+            let network = Network::new(true).context("failed to create a network namespace")?;
+            let hosts = [CONTROLLER.to_owned()];
+            let _second = Proxy::start_in(Some(&network), dir.path(), &hosts, [ENROLL, PUSH], &ca_file, &token, None)?;
+            wait("both agents are connected", &|| Ok(fixture.connected()? == 2))?;
             let worker = proxy.worker()?.pid;
             send(worker, Signal::STOP)?;
             plane.kubectl(&["delete", "ingressclass", "edge"])?;
-            // sleep: an authorization check that keeps the stream cannot be observed. One runs every 2 s.
-            std::thread::sleep(Duration::from_secs(3));
+            wait("the controller sees the deletion", &|| Ok(fixture.enroll(&token)?.is_err()))?;
+            plane.kubectl(&["delete", "pod", "edge-1-b", "--namespace", "proxies", "--force", "--grace-period=0"])?;
+            wait("the second agent is revoked", &|| Ok(fixture.connected()? < 2))?;
             ensure!(fixture.connected()? == 1, "the agent was revoked before its ACK");
             send(worker, Signal::CONT)?;
         }
