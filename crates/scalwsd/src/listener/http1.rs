@@ -98,8 +98,11 @@ async fn serve_requests(
             if is_over { Poll::Ready(None) } else { Poll::Pending }
         });
         let next = match next_head.await {
-            // Boxed, so that an idle connection does not hold the state of a request.
-            Some(Ok(head)) => Box::pin(exchange(connection, head, handler, peer, charge)).await?,
+            Some(Ok(head)) => {
+                // Boxed, so that an idle connection does not hold the state of a request. `Box::pin` would copy all
+                // 5 KiB of the future from the stack; allocating first lets the compiler write only the arguments.
+                Box::into_pin(Box::write(Box::new_uninit(), exchange(connection, head, handler, peer, charge))).await?
+            }
             Some(Err(status)) => {
                 handler.proxy.metrics().count_local_response(Reason::BadRequest);
                 Box::pin(reject(connection, status)).await?
