@@ -101,7 +101,13 @@ impl Case {
         for (name, value) in self.annotations.iter_mut().filter(|(name, _)| *name != "server-alias") {
             let is_text = entry(name).and_then(|entry| entry.class).is_some_and(|class| class.name == "TEXT");
             let is_bad = complaints.iter().any(|finding| finding.field.ends_with(&format!("/{name}]")));
-            if is_bad || (is_text && !value.is_empty() && outcome.draft.served != Served::Refused) {
+            if is_bad && name == "cors-allow-origin" {
+                // Its valid entries stay in effect, so only those that cannot be an origin are replaced.
+                let is_plain =
+                    |entry: &&str| entry.trim().chars().all(|c| c.is_ascii_alphanumeric() || ":/.*-_".contains(c));
+                *value = value.split(',').filter(is_plain).chain(["\0"]).collect::<Vec<_>>().join(",");
+                any = true;
+            } else if is_bad || (is_text && !value.is_empty() && outcome.draft.served != Served::Refused) {
                 *value = if is_bad { "\0" } else { "tame" }.to_owned();
                 any = true;
             }

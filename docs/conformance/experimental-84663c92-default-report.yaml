@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-31T14:23:04Z"
+date: "2026-12-31T18:57:22Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.7.0
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: scalws
   project: scalws
   url: https://example.com/scalws
-  version: "69357e62"
+  version: 84663c92
 kind: ConformanceReport
 mode: default
 profiles:
