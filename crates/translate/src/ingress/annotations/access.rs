@@ -328,7 +328,9 @@ fn origins(reader: &mut Reader<'_>) -> Option<Vec<String>> {
     /// Bounds a list that is invalid because of its size.
     const KEPT_MAX: usize = 128;
     reader.take(&a::CORS_ALLOW_ORIGIN).or_else(|| {
-        let valid = reader.valid_entries(&a::CORS_ALLOW_ORIGIN).into_iter().filter(|origin| origin != "*");
+        // Splitting at a stray space would allow another site, such as `https://shop.co` for `https://shop.co m`.
+        let valid =
+            reader.valid_entries(&a::CORS_ALLOW_ORIGIN, |c| c == ',').into_iter().filter(|origin| origin != "*");
         Some(Vec::from_iter(valid.take(KEPT_MAX))).filter(|origins| !origins.is_empty())
     })
 }

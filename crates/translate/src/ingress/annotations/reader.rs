@@ -86,8 +86,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns all valid entries of a list, even if it is too long.
-    pub(super) fn valid_entries<G: Grammar<Value = Vec<T>>, T>(&self, annotation: &Annotation<G>) -> Vec<T> {
-        let texts = self.text(&annotation.entry).unwrap_or_default().split(|c: char| c == ',' || c.is_whitespace());
+    pub(super) fn valid_entries<G: Grammar<Value = Vec<T>>, T>(
+        &self,
+        annotation: &Annotation<G>,
+        is_separator: fn(char) -> bool,
+    ) -> Vec<T> {
+        let texts = self.text(&annotation.entry).unwrap_or_default().split(is_separator).map(str::trim);
         texts.filter_map(|one| G::read(one).ok()).flatten().collect()
     }
 

@@ -99,7 +99,9 @@ fn use_regex(reader: &mut Reader<'_>, access: &Access) -> bool {
 
 fn aliases(reader: &mut Reader<'_>) -> Vec<Domain> {
     // An Ingress with an invalid alias, or with too many, still claims every valid name.
-    let mut aliases = reader.take(&a::SERVER_ALIAS).unwrap_or_else(|| reader.valid_entries(&a::SERVER_ALIAS));
+    let mut aliases = reader
+        .take(&a::SERVER_ALIAS)
+        .unwrap_or_else(|| reader.valid_entries(&a::SERVER_ALIAS, |c| c == ',' || c.is_whitespace()));
     aliases.sort_unstable();
     aliases
 }

@@ -96,7 +96,9 @@ fn a_bad_origin_allows_nothing_and_leaves_the_valid_ones() {
     let entry = translate::annotations::entry("cors-allow-origin").unwrap();
     let plain = fixture.with(&Annotations::new());
     let valid = fixture.with(&set(entry, "https://a.test"));
-    for value in almost(entry).iter().chain(&["https:// *", "*, b"]) {
+    for value in
+        almost(entry).iter().chain(&["https:// *", "*, b", "https://shop.co m", "https://*.shop\t.test", "not null"])
+    {
         let alone = if value.starts_with("https://a.test,") { &valid } else { &plain };
         assert_eq!(fixture.with(&set(entry, value)).config, alone.config, "{value}");
         if !value.starts_with("https://a.test,") {
