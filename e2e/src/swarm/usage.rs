@@ -34,11 +34,15 @@ impl Cpu {
         let used = |(tid, now): (&u32, &u64)| now.saturating_sub(earlier.0.get(tid).copied().unwrap_or(0));
         Duration::from_nanos(self.0.iter().map(used).sum())
     }
+}
 
-    /// Returns the CPU time since the process started.
-    pub fn total(&self) -> Duration {
-        self.since(&Cpu::default())
-    }
+/// Returns the CPU time since the process started, including threads that have exited, in steps of 10 ms.
+pub fn total_cpu(pid: u32) -> Result<Duration> {
+    let text = fs::read_to_string(format!("/proc/{pid}/stat")).context("the process is gone")?;
+    // utime and stime are fields 14 and 15 in proc_pid_stat(5). Field 2, the name, may contain spaces.
+    let (_, fields) = text.rsplit_once(')').context("no CPU statistics")?;
+    let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>).sum::<Result<u64, _>>()?;
+    Ok(Duration::from_millis(ticks * 10))
 }
 
 /// The memory of a process, in KiB.

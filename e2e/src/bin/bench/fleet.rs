@@ -111,7 +111,7 @@ fn storm(options: &Options) -> Result<()> {
             let controller = supervisor.start(workload.dir(), &dir.path().join("state"), None)?;
             let listening = controller.began().elapsed();
             swarm.settled(*epoch, workload.routes(), LIMIT)?;
-            let cpu = controller.cpu().total().saturating_sub(alone);
+            let cpu = usage::total_cpu(controller.pid())?.saturating_sub(alone);
             let all = swarm.progress().reached_at().context("no agent reconnected")?;
             storm.listening.add(listening);
             storm.all.add(all.saturating_duration_since(controller.began()));
@@ -161,12 +161,12 @@ fn alone(workload: &ManifestSet) -> Result<Duration> {
     let dir = tempfile::tempdir()?;
     let supervisor = Supervisor::new(&dir.path().join("log"))?;
     let controller = supervisor.start(workload.dir(), &dir.path().join("state"), None)?;
-    let mut seen = controller.cpu().total();
+    let mut seen = usage::total_cpu(controller.pid())?;
     loop {
         // sleep: waits for a quiet period.
         std::thread::sleep(Duration::from_millis(300));
-        let now = controller.cpu().total();
-        if now.saturating_sub(seen) < Duration::from_millis(2) {
+        let now = usage::total_cpu(controller.pid())?;
+        if now == seen {
             return Ok(now);
         }
         seen = now;
@@ -190,7 +190,7 @@ fn cold(options: &Options) -> Result<()> {
             swarm.settled(1, workload.routes(), LIMIT)?;
             let all = swarm.progress().reached_at().context("no agent connected")?;
             took.add(all.saturating_duration_since(controller.began()));
-            cpu.add(controller.cpu().total());
+            cpu.add(usage::total_cpu(controller.pid())?);
             peak.push(controller.memory()?.peak);
         }
         println!("cold start: round {} of {} done (load {})", round + 1, options.rounds, usage::load());

@@ -13,7 +13,7 @@ use e2e::machine::network::Network;
 use e2e::replicas::proxy::Proxy;
 use e2e::shop::{Pair, ingress, ingress_tls};
 use e2e::swarm::controller::{Controller, Supervisor};
-use e2e::swarm::usage::Cpu;
+use e2e::swarm::usage::{self, Cpu};
 use rcgen::{CertificateParams, Issuer, KeyPair};
 use testkit::until;
 
@@ -90,7 +90,8 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         let elapsed = began.elapsed();
         let leader_cpu = leader.cpu().since(&leader_cpu);
         let last = &pods[size - 1].proxy;
-        let pod_cpu = [last.worker()?, last.process("scalws-agent")?].map(|it| Cpu::of(it.pid.cast_unsigned()).total());
+        let worker_cpu = usage::total_cpu(last.worker()?.pid.cast_unsigned())?;
+        let agent_cpu = usage::total_cpu(last.process("scalws-agent")?.pid.cast_unsigned())?;
         let resyncs = fs::read_to_string(&log)?.matches(OVERDUE).count();
         let [scalwsd, agent, volume] = last.memory()?;
         starts += &format!(
@@ -98,8 +99,8 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
             size - running,
             elapsed.as_secs_f64(),
             millis(per(leader_cpu, size - running)),
-            ms(pod_cpu[0]),
-            ms(pod_cpu[1]),
+            ms(worker_cpu),
+            ms(agent_cpu),
         );
 
         check_digests(&pods, &state)?;

@@ -11,7 +11,7 @@ use e2e::replicas::HTTP;
 use e2e::replicas::controller::Replica;
 use e2e::replicas::environment::Environment;
 use e2e::replicas::workload::{self, Workload, concurrently};
-use e2e::swarm::usage::{self, Cpu};
+use e2e::swarm::usage;
 use testkit::until;
 
 use super::gateway::Fixture;
@@ -87,7 +87,7 @@ fn measure(environment: &Environment, replica: &mut Replica) -> Result<Figures> 
     until(LIMIT, "the proxy serves", || Ok(status().is_ok_and(|status| status == 200)))
         .with_context(|| proxy.logs())?;
     let serves = began.elapsed();
-    let (cpu, memory) = (Cpu::of(replica.process()?).total(), usage::memory(replica.process()?)?);
+    let (cpu, memory) = (usage::total_cpu(replica.process()?)?, usage::memory(replica.process()?)?);
     let [scalwsd, agent, volume] = proxy.memory()?;
     drop(proxy);
     // A graceful exit releases the Lease for the next round.

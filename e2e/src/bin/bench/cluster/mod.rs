@@ -18,7 +18,7 @@ use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::Replica;
 use e2e::replicas::environment::Environment;
 use e2e::replicas::workload::Workload;
-use e2e::swarm::usage::{self, Cpu};
+use e2e::swarm::usage;
 use latency::{LIMIT, Table};
 use load::Load;
 use plain::What;
@@ -180,7 +180,7 @@ fn replicas(options: &Options, environment: &Environment) -> Result<Vec<Replica>
         until(LIMIT, "the controller is ready", || Ok(environment.runtime.block_on(replica.is_ready())))
             .with_context(|| replica.logs())?;
         let ready = began.elapsed();
-        let (cpu, memory) = (Cpu::of(replica.process()?).total(), usage::memory(replica.process()?)?);
+        let (cpu, memory) = (usage::total_cpu(replica.process()?)?, usage::memory(replica.process()?)?);
         let since = Load::read(environment)?.since(&before);
         println!(
             "| {number} | {:.2} | {:.2} | {} ({}) | {} | {} |",
