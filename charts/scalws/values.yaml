@@ -216,7 +216,8 @@ fleet:
     capabilities: {drop: [ALL]}
     readOnlyRootFilesystem: true
   # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
-  readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, failureThreshold: 2}
+  # On a busy node, the kubelet itself can take more than the default timeout of a second.
+  readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
   # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
   livenessProbe:
     httpGet: {path: /healthz, port: 9447}

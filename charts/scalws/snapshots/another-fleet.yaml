@@ -215,6 +215,7 @@ spec:
             path: /readyz
             port: 9447
           periodSeconds: 1
+          timeoutSeconds: 2
         # Keep serving until load balancers have removed the pod.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:

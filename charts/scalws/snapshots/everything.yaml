@@ -1153,6 +1153,7 @@ spec:
             path: /readyz
             port: 9447
           periodSeconds: 1
+          timeoutSeconds: 2
         startupProbe:
           httpGet:
             port: 9447
@@ -2095,6 +2096,7 @@ spec:
             path: /readyz
             port: 9447
           periodSeconds: 1
+          timeoutSeconds: 2
         startupProbe:
           httpGet:
             port: 9447
@@ -2374,7 +2376,7 @@ spec:
         "lifecycle": dyn({"preStop": dyn({"sleep": dyn({"seconds": dyn(10)})})}),
         "livenessProbe": dyn({"failureThreshold": dyn(4), "httpGet": dyn({"path": dyn("/healthz"), "port": dyn(9447), "scheme": dyn("HTTP")}), "initialDelaySeconds": dyn(4), "periodSeconds": dyn(2), "successThreshold": dyn(1), "terminationGracePeriodSeconds": dyn(1), "timeoutSeconds": dyn(2)}),
         "name": dyn("scalwsd"),
-        "readinessProbe": dyn({"failureThreshold": dyn(2), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn(9447), "scheme": dyn("HTTP")}), "periodSeconds": dyn(1), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
+        "readinessProbe": dyn({"failureThreshold": dyn(2), "httpGet": dyn({"path": dyn("/readyz"), "port": dyn(9447), "scheme": dyn("HTTP")}), "periodSeconds": dyn(1), "successThreshold": dyn(1), "timeoutSeconds": dyn(2)}),
         "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true)}),
         "startupProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/"), "port": dyn(9447), "scheme": dyn("HTTP")}), "periodSeconds": dyn(10), "successThreshold": dyn(1), "timeoutSeconds": dyn(1)}),
         "terminationMessagePath": dyn("/dev/termination-log"),

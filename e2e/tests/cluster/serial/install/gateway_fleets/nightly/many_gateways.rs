@@ -108,5 +108,7 @@ fn ninety_gateways_come_and_go_without_disturbing_another() -> Result<()> {
     let (report, watches) = (traffic.stop()?, watches(&log)?);
     eprintln!("{report}\nat most {} watches before, {} at any time", watches_before.peak, watches.peak);
     ensure!(watches.targets == watches_before.targets, "{watches_before:#?}\nbecame\n{watches:#?}");
+    // These tell a failed probe or an unready node from a fault of the controller.
+    eprintln!("{}{}", fixture.kubectl("events -n live")?, fixture.kubectl("events --for node/node-1")?);
     report.ensure_undisturbed()
 }
