@@ -73,6 +73,8 @@ fn stored(engine: &Engine) -> OwnerTable {
 pub(crate) fn restart_after(old: &Engine, changes: Vec<Change>) -> Engine {
     let mut engine = Engine::new(old.cluster().settings().clone());
     engine.restore_owner_table(&stored(old));
+    // A real restart loses these (ADR 0014), which would change responses for a reason other than ownership.
+    engine.restore_kept_certificates(old.cluster().kept_certificates.clone());
     let objects = old.cluster().iter().cloned().map(Change::Put).chain(changes).collect();
     let mut published = Translation::default();
     published.apply(&engine.apply(objects));
