@@ -9,7 +9,7 @@ use testkit::Rng;
 use translate::{Change, ClusterState, Engine, FleetName, ObjectId, Settings, Translation, translate};
 
 use crate::fail_closed::{self, REQUEST_PATHS, requests};
-use crate::ownership::restart_after;
+use crate::ownership::{restart_after, restart_with};
 use crate::support::gateway_api::{self, NAMESPACES, manifest};
 use crate::support::proxy::{INTRUDER, Outcome, Proxy, Request, Response};
 use crate::support::{assert_consistent, object, shared_hosts};
@@ -531,7 +531,9 @@ fn a_restart_with_the_stored_table_changes_no_response() {
             assert!(translate(engine.cluster()) == follower, "seed {seed}, step {number}\n{}", cluster.describe());
             against_age += usize::from(differs_from_age(&engine));
             if number % 5 == 0 && follower.fleets.contains_key(&FleetName::new("scalws", "default")) {
-                let [running, restarted] = [&engine, &restart_after(&engine, Vec::new())].map(|engine| {
+                // A real restart loses these (ADR 0014), which changes responses for a reason other than ownership.
+                let kept = engine.cluster().kept_certificates.clone();
+                let [running, restarted] = [&engine, &restart_with(&engine, Vec::new(), kept)].map(|engine| {
                     let proxy = Proxy::new(&engine.translation());
                     requests(&REQUEST_PATHS).map(|request| proxy.send(request)).collect::<Vec<_>>()
                 });

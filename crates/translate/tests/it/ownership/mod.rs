@@ -6,7 +6,7 @@ mod paths;
 mod settings;
 
 use serde_json::{Value, json};
-use translate::{Change, Engine, OwnerTable, Settings, Translation, translate};
+use translate::{Change, Engine, KeptCertificates, OwnerTable, Settings, Translation, translate};
 
 use crate::support::gateway_api::manifest;
 use crate::support::proxy::{Proxy, Request};
@@ -71,10 +71,14 @@ fn stored(engine: &Engine) -> OwnerTable {
 
 /// Returns a new engine with the stored table of `old`, which first sees its objects after `changes`.
 pub(crate) fn restart_after(old: &Engine, changes: Vec<Change>) -> Engine {
+    restart_with(old, changes, KeptCertificates::default())
+}
+
+/// Like [`restart_after`], but the new engine starts with `kept`.
+pub(crate) fn restart_with(old: &Engine, changes: Vec<Change>, kept: KeptCertificates) -> Engine {
     let mut engine = Engine::new(old.cluster().settings().clone());
     engine.restore_owner_table(&stored(old));
-    // A real restart loses these (ADR 0014), which would change responses for a reason other than ownership.
-    engine.restore_kept_certificates(old.cluster().kept_certificates.clone());
+    engine.restore_kept_certificates(kept);
     let objects = old.cluster().iter().cloned().map(Change::Put).chain(changes).collect();
     let mut published = Translation::default();
     published.apply(&engine.apply(objects));
