@@ -8,6 +8,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 : "${LB:=0}"                         # 1: Services of type LoadBalancer get an address (lb.sh); only with nodes
 : "${DNS:=$((NODE > 0))}"            # 0: no CoreDNS
 : "${PROXY_MODE:=nftables}"          # or iptables
+: "${SYNC_FREQUENCY:=2s}"            # how often the kubelet resyncs a pod, which updates its volumes
 : "${NODE_NET:=192.0.2}"             # node-1 is .10, node-2 .11 ...: a documentation range, can't be a real host
 : "${SERVICE_CIDR:=10.96.0.0/16}"
 : "${SERVICE_IP:=10.96.0.1}"         # the first of SERVICE_CIDR: kubernetes.default

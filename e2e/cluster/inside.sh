@@ -113,7 +113,7 @@ if [ "$NODE" -gt 0 ]; then
   done
   fill() { sed -e "s|@CONTAINERD@|$state/containerd$suffix|g" -e "s|@PKI@|$pki|g" -e "s|@I@|$i|g" -e "s|@CGROUP@|$cg|g" \
     -e "s|@DNS_IP@|$DNS_IP|g" -e "s|@POD_CIDR@|$POD_NET.0.0/16|g" -e "s|@NODE_CIDR@|$POD_NET.$((i - 1)).0/24|g" \
-    -e "s|@PROXY_MODE@|$PROXY_MODE|g" "$here/conf/$1" >"$2"; }
+    -e "s|@PROXY_MODE@|$PROXY_MODE|g" -e "s|@SYNC_FREQUENCY@|$SYNC_FREQUENCY|g" "$here/conf/$1" >"$2"; }
   fill containerd.toml /run/containerd.toml
   fill kubelet.yaml /run/kubelet.yaml
   fill kube-proxy.yaml /run/kube-proxy.yaml

@@ -57,7 +57,7 @@ wait_for() { # wait_for WHAT COMMAND...
 }
 run() { "$here/enter.sh" "$state" "$@"; }
 
-export here state BIN NODE KCM SCHED LB DNS PROXY_MODE NODE_NET SERVICE_CIDR SERVICE_IP DNS_IP POD_NET ANYIP APISERVER_ARGS KCM_ARGS LIFELINE
+export here state BIN NODE KCM SCHED LB DNS PROXY_MODE SYNC_FREQUENCY NODE_NET SERVICE_CIDR SERVICE_IP DNS_IP POD_NET ANYIP APISERVER_ARGS KCM_ARGS LIFELINE
 for i in $(seq $nodes); do
   # unshare stays as the parent; its child is PID 1 of the namespace, and when that dies the kernel ends everything inside.
   setsid unshare --mount --net --pid --ipc --uts --fork --kill-child=KILL -- bash "$here/inside.sh" "$i" \

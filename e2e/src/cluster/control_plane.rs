@@ -60,6 +60,9 @@ pub struct Settings {
     pub nodes: u8,
     /// Whether Services of type LoadBalancer get an address. Requires nodes.
     pub load_balancer: bool,
+    /// Whether kubelets resync each pod every minute, which is their default, instead of every 2 s. Volume updates
+    /// take longer, but a kubelet with many pods needs much less CPU.
+    pub slow_pod_sync: bool,
 }
 
 /// A running cluster, which stops when it is dropped or the test process dies.
@@ -93,6 +96,9 @@ impl ControlPlane {
         let controllers = if settings.nodes > 0 { "1" } else { "0" };
         up.env("NODE", settings.nodes.to_string()).envs([("KCM", controllers), ("LIFELINE", "1")]);
         up.env("APISERVER_ARGS", settings.api_server.join(" "));
+        if settings.slow_pod_sync {
+            up.env("SYNC_FREQUENCY", "1m");
+        }
         up.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = up.spawn().context("up.sh")?;
         // `wait_with_output` would close stdin.

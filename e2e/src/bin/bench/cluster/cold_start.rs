@@ -87,7 +87,8 @@ fn measure(environment: &Environment, replica: &mut Replica) -> Result<Figures> 
     until(LIMIT, "the proxy serves", || Ok(status().is_ok_and(|status| status == 200)))
         .with_context(|| proxy.logs())?;
     let serves = began.elapsed();
-    let (cpu, memory) = (usage::total_cpu(replica.process()?)?, usage::memory(replica.process()?)?);
+    let cpu = usage::total_cpu(replica.process()?)?;
+    let memory = usage::memory(replica.process()?)?;
     let [scalwsd, agent, volume] = proxy.memory()?;
     drop(proxy);
     // A graceful exit releases the Lease for the next round.

@@ -180,7 +180,8 @@ fn replicas(options: &Options, environment: &Environment) -> Result<Vec<Replica>
         until(LIMIT, "the controller is ready", || Ok(environment.runtime.block_on(replica.is_ready())))
             .with_context(|| replica.logs())?;
         let ready = began.elapsed();
-        let (cpu, memory) = (usage::total_cpu(replica.process()?)?, usage::memory(replica.process()?)?);
+        let cpu = usage::total_cpu(replica.process()?)?;
+        let memory = usage::memory(replica.process()?)?;
         let since = Load::read(environment)?.since(&before);
         println!(
             "| {number} | {:.2} | {:.2} | {} ({}) | {} | {} |",

@@ -63,7 +63,7 @@ impl Fixture {
         fs::write(dir.path().join("policy"), AUDIT_POLICY)?;
         let at = dir.path().display();
         let api_server = vec![format!("--audit-policy-file={at}/policy"), format!("--audit-log-path={at}/audit")];
-        let Some(plane) = ControlPlane::start(what, &Settings { api_server, nodes: 0, load_balancer: false })? else {
+        let Some(plane) = ControlPlane::start(what, &Settings { api_server, ..Settings::default() })? else {
             return Ok(None);
         };
         let runtime = plane.enter()?;

@@ -46,20 +46,20 @@ impl Fixture {
     /// Starts the cluster and installs this build.
     pub(super) fn start(
         what: &str,
-        api_server: Vec<String>,
+        settings: Settings,
         controllers: u8,
         namespaces: &[&str],
     ) -> Result<Option<Fixture>> {
-        let Some(fixture) = Fixture::start_empty(what, api_server, namespaces)? else { return Ok(None) };
+        let Some(fixture) = Fixture::start_empty(what, settings, namespaces)? else { return Ok(None) };
         fixture.release.plane.images(&[])?;
         fixture.install(&format!("controller.replicas={controllers}"))?;
         Ok(Some(fixture))
     }
 
     /// Starts the cluster and creates `namespaces`, which enforce the restricted Pod Security Standard.
-    pub(super) fn start_empty(what: &str, api_server: Vec<String>, namespaces: &[&str]) -> Result<Option<Fixture>> {
+    pub(super) fn start_empty(what: &str, settings: Settings, namespaces: &[&str]) -> Result<Option<Fixture>> {
         let Some(crds) = gateway_api_crds(what, "v1.7.0/standard") else { return Ok(None) };
-        let settings = Settings { api_server, nodes: 1, load_balancer: true };
+        let settings = Settings { nodes: 1, load_balancer: true, ..settings };
         let Some(plane) = ControlPlane::start(what, &settings)? else { return Ok(None) };
         let runtime = plane.enter()?;
         plane.image_of("echo-server")?;

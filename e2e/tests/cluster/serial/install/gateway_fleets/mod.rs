@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use e2e::cluster::Settings;
 use e2e::secrets::{Secrets, files};
 use e2e::shop::Pair;
 
@@ -122,7 +123,7 @@ fn the_webhook_denies_a_typo(fixture: &Fixture) -> Result<()> {
 #[test]
 fn each_gateway_has_its_own_pods_and_configuration_and_acme_issues_certificates() -> Result<()> {
     let what = "a fleet per Gateway on a cluster with a node";
-    let Some(fixture) = Fixture::start(what, Vec::new(), 2, &["shop", "blog"])? else { return Ok(()) };
+    let Some(fixture) = Fixture::start(what, Settings::default(), 2, &["shop", "blog"])? else { return Ok(()) };
     let mut secrets = Secrets::default();
     GATEWAYS.into_iter().try_for_each(|gateway| create(&fixture, &mut secrets, gateway))?;
     let addresses = GATEWAYS.into_iter().map(|gateway| wait_until_served(&fixture, gateway, 443));

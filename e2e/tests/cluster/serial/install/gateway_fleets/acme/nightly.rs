@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use e2e::acme::PebbleOptions;
-use e2e::cluster::built;
+use e2e::cluster::{Settings, built};
 use e2e::process::{ChildGuard, tail};
 use serde_json::{Value, json};
 
@@ -55,7 +55,7 @@ fn cert_manager_solves_challenges_with_an_ingress_and_an_http_route_and_we_skip_
         testkit::not_run(WHAT, "missing: cert-manager; `cargo xtask nightly serial cert_manager` builds it");
         return Ok(());
     };
-    let Some(fixture) = Fixture::start(WHAT, Vec::new(), 1, &["shop"])? else { return Ok(()) };
+    let Some(fixture) = Fixture::start(WHAT, Settings::default(), 1, &["shop"])? else { return Ok(()) };
     for namespace in ["default", "scalws-system"] {
         fixture.kubectl(&format!("create secret generic eab -n {namespace} --from-literal=secret={HMAC_KEY}"))?;
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use e2e::cluster::Settings;
 use e2e::replicas::relay::Relay;
 use e2e::traffic::{Plan, Target, Traffic};
 use serde_json::{Value, json};
@@ -59,7 +60,8 @@ fn ninety_gateways_come_and_go_without_disturbing_another() -> Result<()> {
     fs::write(&policy, AUDIT_POLICY)?;
     let audit =
         vec![format!("--audit-policy-file={}", policy.display()), format!("--audit-log-path={}", log.display())];
-    let Some(fixture) = Fixture::start("90 Gateways on one node", audit, 1, &NAMESPACES)? else { return Ok(()) };
+    let settings = Settings { api_server: audit, slow_pod_sync: true, ..Settings::default() };
+    let Some(fixture) = Fixture::start("90 Gateways on one node", settings, 1, &NAMESPACES)? else { return Ok(()) };
 
     // The Gateway under traffic requests the chart's default CPU share; the others request almost none.
     let [mut live, route] = gateway("live", "live", HOST, &[80]);

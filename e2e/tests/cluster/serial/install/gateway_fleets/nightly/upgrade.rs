@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use e2e::acme::PebbleOptions;
+use e2e::cluster::Settings;
 use e2e::cluster::release::{NAMESPACE, charts};
 use e2e::operator::Operator;
 use e2e::traffic::{AllowedCertificates, Plan, Protocol, Target, Traffic};
@@ -124,7 +125,7 @@ fn an_upgrade_and_a_rollback_fail_no_request_and_move_no_host() -> Result<()> {
         return Ok(());
     };
     let previous = Path::new(&previous);
-    let Some(mut fixture) = Fixture::start_empty(WHAT, Vec::new(), &["shop", "blog"])? else { return Ok(()) };
+    let Some(mut fixture) = Fixture::start_empty(WHAT, Settings::default(), &["shop", "blog"])? else { return Ok(()) };
     fixture.release.plane.images_from(&previous.join("target/debug"), &["previous"])?;
     fixture.release.plane.images(&["next"])?;
     fixture.charts = previous.join("charts");
