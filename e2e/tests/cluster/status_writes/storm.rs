@@ -169,6 +169,14 @@ fn each_transition_is_written_once_across_failovers() -> Result<()> {
         fixture.create("/api/v1/namespaces", &json!({ "metadata": { "name": format!("{STORM}{number}") } }))?;
         let service = json!({ "metadata": { "name": "web" }, "spec": { "ports": [{ "port": 80 }] } });
         fixture.create(&format!("/api/v1/namespaces/{STORM}{number}/services"), &service)?;
+        // Without an endpoint, a long run would add a `NoEndpoints` Event to each Ingress.
+        let slice = json!({
+            "metadata": { "name": "web", "labels": { "kubernetes.io/service-name": "web" } },
+            "addressType": "IPv4",
+            "endpoints": [{ "addresses": ["198.51.100.1"] }],
+            "ports": [{ "port": 80 }],
+        });
+        fixture.create(&format!("/apis/discovery.k8s.io/v1/namespaces/{STORM}{number}/endpointslices"), &slice)?;
     }
     // Service events are ordered, so the leader has seen them all once this is live.
     fixture.create(&ingresses(&format!("{STORM}{}", NAMESPACES - 1)), &ingress("first", "nginx", "web"))?;
