@@ -90,6 +90,13 @@ struct Fleet {
 
 impl Fleet {
     fn start(store: &Store, name: &str, replicas: u16, timeout: &str) -> Result<Fleet> {
+        let fleet = Fleet::spawn(store, name, replicas, timeout)?;
+        fleet.wait_logged(CONNECTED, 1)?;
+        Ok(fleet)
+    }
+
+    /// Starts the proxies without waiting for them to connect to the store.
+    fn spawn(store: &Store, name: &str, replicas: u16, timeout: &str) -> Result<Fleet> {
         let shop = Shop::copy()?;
         for (namespace, service) in [("shop", "web"), ("blog", "blog")] {
             let policy = format!(
@@ -112,9 +119,7 @@ impl Fleet {
         let options = Options { replicas, variables, log: Some("info".to_owned()), ..Options::default() };
         let up = Up::start(&shop.manifests(), &shop.state(), &options)?;
         up.wait_within(2 * LIMIT)?;
-        let fleet = Fleet { up, proxies: replicas.into(), runtime: Runtime::new()?, _shop: shop };
-        fleet.wait_logged(CONNECTED, 1)?;
-        Ok(fleet)
+        Ok(Fleet { up, proxies: replicas.into(), runtime: Runtime::new()?, _shop: shop })
     }
 
     /// Waits until every proxy has logged `message` that often.
@@ -132,6 +137,19 @@ impl Fleet {
             Ok(usize::from(reply.status == 200))
         };
         (0..requests).map(|_| self.runtime.block_on(request())).sum()
+    }
+
+    /// Checks that each proxy admits 10 requests of `client` to `shop.test`, and no more.
+    fn ensure_counts_alone(&self, client: u8) -> Result<()> {
+        // The proxies share a listening socket, and one of them may accept most connections.
+        let mut admitted = 0;
+        until(LIMIT, "each proxy has admitted 10 requests", || {
+            admitted += self.admitted(100, "shop.test", client)?;
+            Ok(admitted >= 10 * self.proxies)
+        })?;
+        admitted += self.admitted(100, "shop.test", client)?;
+        ensure!(admitted == 10 * self.proxies, "{admitted} requests were admitted");
+        Ok(())
     }
 
     /// Returns the sum of `scalwsd_rate_limit_store_NAME_total` over all proxies.
@@ -172,7 +190,7 @@ fn proxies_count_alone_while_the_store_is_frozen_or_killed_and_together_afterwar
     let (patient, impatient) = (patient?, impatient?);
 
     store.signal(Signal::STOP)?;
-    assert_eq!(impatient.admitted(100, "shop.test", 1)?, 20, "frozen");
+    impatient.ensure_counts_alone(1).context("frozen")?;
     assert_eq!(impatient.counted("fallbacks")?, 20.0);
     patient.wait_logged(UNAVAILABLE, 1)?;
     store.signal(Signal::CONT)?;
@@ -180,7 +198,7 @@ fn proxies_count_alone_while_the_store_is_frozen_or_killed_and_together_afterwar
     assert_eq!(patient.admitted(100, "shop.test", 1)?, 10, "resumed");
 
     store.server = None;
-    assert_eq!(patient.admitted(100, "shop.test", 2)?, 20, "killed");
+    patient.ensure_counts_alone(2).context("killed")?;
     assert_eq!(patient.admitted(100, "shop.test", 1)?, 0, "the proxies forgot what the store had told them");
     store.start_server()?;
     patient.wait_logged(CONNECTED, 3)?;
@@ -219,9 +237,15 @@ mod nightly {
 
     #[test]
     fn a_hundred_proxies_share_a_limit() -> Result<()> {
-        let Some(store) = Store::start("a limit of 100 proxies")? else { return Ok(()) };
+        let Some(mut store) = Store::start("a limit of 100 proxies")? else { return Ok(()) };
+        // Starting so many processes can delay a health check beyond its timeout, so the store starts last.
+        store.server = None;
         // `scalwsctl up` runs at most 64 proxies.
-        let halves = [Fleet::start(&store, "a", 50, "1s")?, Fleet::start(&store, "a", 50, "1s")?];
+        let halves = [Fleet::spawn(&store, "a", 50, "1s")?, Fleet::spawn(&store, "a", 50, "1s")?];
+        store.start_server()?;
+        for half in &halves {
+            half.wait_logged(CONNECTED, 1)?;
+        }
         let admitted = halves.iter().cycle().take(1_000).map(|half| half.admitted(1, "shop.test", 1));
         assert_eq!(admitted.sum::<Result<usize>>()?, 10);
         Ok(())
