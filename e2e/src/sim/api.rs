@@ -39,6 +39,11 @@ pub(crate) enum List {
 impl Api {
     /// Updates the store to match `objects` and logs the events.
     pub(crate) fn follow(&mut self, objects: &Objects) {
+        // Most turns change no object, and the lookups below would take a third of a run.
+        let stored = self.held.values().map(|stored| Arc::as_ptr(&stored.object));
+        if stored.eq(objects.values().map(Arc::as_ptr)) {
+            return;
+        }
         let gone = |reference: &&ObjectRef| !objects.contains_key(*reference);
         let gone: Vec<ObjectRef> = self.held.keys().filter(gone).cloned().collect();
         for reference in gone {
@@ -49,12 +54,14 @@ impl Api {
             }
         }
         for (reference, object) in objects {
-            let known = self.held.get(reference);
-            if known.is_some_and(|known| Arc::ptr_eq(&known.object, object) || known.object == *object) {
+            if let Some(known) = self.held.get_mut(reference)
+                && known.object == *object
+            {
+                known.object = Arc::clone(object);
                 continue;
             }
             self.revision += 1;
-            let uid = known.map(|known| known.uid).unwrap_or_else(|| {
+            let uid = self.held.get(reference).map(|known| known.uid).unwrap_or_else(|| {
                 self.uids += 1;
                 self.uids
             });
