@@ -160,8 +160,15 @@ fn pass_a_backlog(fixture: &mut AuditFixture) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn each_transition_is_written_once_across_failovers() -> Result<()> {
+/// A starved API server makes the leader miss Lease renewals. Each miss cancels the writes in flight, as a kill does.
+mod serial {
+    #[test]
+    fn each_transition_is_written_once_across_failovers() -> anyhow::Result<()> {
+        super::run()
+    }
+}
+
+fn run() -> Result<()> {
     let Some(mut fixture) = AuditFixture::start("a storm of statuses", scaled(100, 1_000))? else { return Ok(()) };
     let count = 2 * scaled(100, 5_000);
     let kills = [scaled(1, 2), scaled(0, 2), scaled(0, 1)];
