@@ -154,12 +154,17 @@ impl Fleet {
 
     /// Returns the sum of `scalwsd_rate_limit_store_NAME_total` over all proxies.
     fn counted(&self, name: &str) -> Result<f64> {
-        let name = format!("scalwsd_rate_limit_store_{name}_total");
+        Ok(self.metric(&format!("scalwsd_rate_limit_store_{name}_total"), "")?.iter().sum())
+    }
+
+    /// Returns the value of a metric in each proxy.
+    fn metric(&self, name: &str, labels: &str) -> Result<Vec<f64>> {
         let of_proxy = |command: Vec<String>| {
             let socket = command.into_iter().skip_while(|word| word != "--admin").nth(1).context("no admin socket")?;
-            self.runtime.block_on(metric(Path::new(&socket), &name, ""))
+            self.runtime.block_on(metric(Path::new(&socket), name, labels))
         };
-        self.up.children().into_iter().filter(|child| child.is("scalwsd")).map(|child| of_proxy(child.command)).sum()
+        let proxies = self.up.children().into_iter().filter(|child| child.is("scalwsd"));
+        proxies.map(|child| of_proxy(child.command)).collect()
     }
 }
 
@@ -196,6 +201,10 @@ fn proxies_count_alone_while_the_store_is_frozen_or_killed_and_together_afterwar
     store.signal(Signal::CONT)?;
     patient.wait_logged(CONNECTED, 2)?;
     assert_eq!(patient.admitted(100, "shop.test", 1)?, 10, "resumed");
+    until(LIMIT, "each proxy has refused the client", || {
+        assert_eq!(patient.admitted(100, "shop.test", 1)?, 0);
+        Ok(patient.metric("scalwsd_requests_total", "4xx")?.iter().all(|refused| *refused > 0.0))
+    })?;
 
     store.server = None;
     patient.ensure_counts_alone(2).context("killed")?;
