@@ -61,7 +61,7 @@ pub struct Settings {
     /// Whether Services of type LoadBalancer get an address. Requires nodes.
     pub load_balancer: bool,
     /// Whether kubelets resync each pod every minute, which is their default, instead of every 2 s. Volume updates
-    /// take longer, but a kubelet with many pods needs much less CPU.
+    /// take longer, but fewer probes time out on a node with many pods.
     pub slow_pod_sync: bool,
 }
 

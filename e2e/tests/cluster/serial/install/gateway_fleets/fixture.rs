@@ -56,7 +56,8 @@ impl Fixture {
         Ok(Some(fixture))
     }
 
-    /// Starts the cluster and creates `namespaces`, which enforce the restricted Pod Security Standard.
+    /// Starts the cluster and creates `namespaces`, which enforce the restricted Pod Security Standard. The cluster has
+    /// one node and a load balancer, regardless of `settings`.
     pub(super) fn start_empty(what: &str, settings: Settings, namespaces: &[&str]) -> Result<Option<Fixture>> {
         let Some(crds) = gateway_api_crds(what, "v1.7.0/standard") else { return Ok(None) };
         let settings = Settings { nodes: 1, load_balancer: true, ..settings };
