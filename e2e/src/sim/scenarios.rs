@@ -136,8 +136,9 @@ impl Simulation {
         Ok(())
     }
 
-    /// Checks that a new leader deletes nothing when its lists are incomplete.
-    pub fn a_new_leader_does_not_believe_a_short_list(&mut self) -> Result<(), String> {
+    /// Checks that a new leader deletes nothing when its Ingress list is empty. With `short_services`, its Service list
+    /// is incomplete too.
+    pub fn a_new_leader_does_not_believe_a_short_list(&mut self, short_services: bool) -> Result<(), String> {
         self.settle(AGREE_MS)?;
         self.fail_over();
         self.pass(5);
@@ -159,8 +160,7 @@ impl Simulation {
         if let Some(process) = self.control.get_mut(number) {
             process.watches.break_off(own_ms, &mut self.rng);
             process.watches.set_next("Ingress", List::Empty);
-            // Vary the kinds so that each guard is exercised.
-            if self.rng.one_in(2) {
+            if short_services {
                 process.watches.set_next("Service", List::Part(0));
             }
         }

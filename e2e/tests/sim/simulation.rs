@@ -112,7 +112,10 @@ fn a_new_leader_brings_every_agent_up_to_date_before_any_heartbeat() {
 
 #[test]
 fn a_new_leader_removes_nothing_because_of_a_short_list() {
-    scenario(Simulation::a_new_leader_does_not_believe_a_short_list);
+    // Either paused kind blocks the first publication, so one guard can hide a bug in the other.
+    for short_services in [false, true] {
+        scenario(|simulation| simulation.a_new_leader_does_not_believe_a_short_list(short_services));
+    }
 }
 
 #[test]
