@@ -12,7 +12,14 @@ use crate::{MatchError, Networks, RequestInfo};
 
 /// The compiled conditions of a list of [`config::Rule`]s.
 #[derive(Debug)]
-pub struct Rules(Box<[Box<[Condition]>]>);
+pub struct Rules(Box<[Rule]>);
+
+#[derive(Debug)]
+struct Rule {
+    conditions: Box<[Condition]>,
+    /// Whether the status is an error. A redirect from `/A` to `/a` must not block its own target.
+    denies: bool,
+}
 
 #[derive(Debug)]
 struct Condition {
@@ -45,7 +52,8 @@ impl Rules {
     pub fn new(rules: &[config::Rule]) -> Result<Rules, String> {
         let mut patterns = PatternCompiler::new(POLICY_PATTERN_BYTES_MAX);
         let compile = |rule: &config::Rule| {
-            rule.when.iter().map(|condition| Condition::new(condition, &mut patterns)).collect::<Result<Box<[_]>, _>>()
+            let conditions = rule.when.iter().map(|condition| Condition::new(condition, &mut patterns));
+            Ok(Rule { conditions: conditions.collect::<Result<_, String>>()?, denies: rule.status >= 400 })
         };
         rules.iter().map(compile).collect::<Result<_, _>>().map(Rules)
     }
@@ -67,21 +75,29 @@ impl Rules {
         let path = Path::new(merged.as_deref().unwrap_or(info.path));
         // The rules that fail only because of the path.
         let mut candidates = Vec::new();
+        let mut matches_other_case = false;
         for (index, rule) in self.0.iter().enumerate() {
-            if !rule.iter().all(|condition| condition.holds_for_request(info)) {
+            if !rule.conditions.iter().all(|condition| condition.holds_for_request(info)) {
                 continue;
             }
-            if path.satisfies(rule, info.budget) {
-                return Ok(Some(index));
+            // Most requests match in neither case, and need only this search.
+            if path.satisfies(rule, rule.denies, info.budget) {
+                if !rule.denies || path.satisfies(rule, false, info.budget) {
+                    return Ok(Some(index));
+                }
+                matches_other_case = true;
             }
             if merged.is_some() {
                 candidates.push(rule);
             }
         }
+        if matches_other_case {
+            return Err(MatchError::Ambiguous);
+        }
         if !candidates.is_empty() {
             for interpretation in paths_to_authorize(info.path).ok_or(MatchError::Ambiguous)? {
                 let path = Path::new(&interpretation);
-                if candidates.iter().any(|rule| path.satisfies(rule, info.budget)) {
+                if candidates.iter().any(|rule| path.satisfies(rule, rule.denies, info.budget)) {
                     return Err(MatchError::Ambiguous);
                 }
             }
@@ -89,7 +105,7 @@ impl Rules {
         // Django and Flask convert the method to upper case, so `delete` would evade a rule for `DELETE`.
         let tests_method = |condition: &Condition| matches!(condition.test, Test::Method(_));
         if info.method.bytes().any(|byte| byte.is_ascii_lowercase())
-            && self.0.iter().any(|rule| rule.iter().any(tests_method))
+            && self.0.iter().any(|rule| rule.conditions.iter().any(tests_method))
         {
             return Err(MatchError::Ambiguous);
         }
@@ -111,14 +127,17 @@ impl Path<'_> {
         Path { decoded: compared.contains('%').then(|| config::decoded(path)), compared }
     }
 
-    /// Returns whether all path conditions of a rule hold.
-    fn satisfies(&self, rule: &[Condition], budget: &MatchBudget) -> bool {
-        let matches = |matcher: &Matcher| match (matcher, &self.decoded) {
-            (Matcher::Regex(_), Some(decoded)) => matcher.matches(decoded, budget),
-            _ => matcher.matches(self.compared.as_bytes(), budget),
+    /// Returns whether all path conditions of a rule hold. With `any_case`, those that are not negated ignore case.
+    fn satisfies(&self, rule: &Rule, any_case: bool, budget: &MatchBudget) -> bool {
+        let text = |matcher: &Matcher| match (matcher, &self.decoded) {
+            (Matcher::Regex(_), Some(decoded)) => decoded,
+            _ => self.compared.as_bytes(),
         };
-        rule.iter().all(|condition| match &condition.test {
-            Test::Path(matchers) => matchers.iter().any(matches) != condition.not,
+        rule.conditions.iter().all(|condition| match &condition.test {
+            Test::Path(matchers) if any_case && !condition.not => {
+                matchers.iter().any(|one| one.matches_in_any_case(text(one), budget))
+            }
+            Test::Path(matchers) => matchers.iter().any(|one| one.matches(text(one), budget)) != condition.not,
             _ => true,
         })
     }
@@ -194,6 +213,16 @@ impl Matcher {
             Matcher::Exact(exact) => text == exact.as_bytes(),
             Matcher::Prefix(prefix) => text.starts_with(prefix.as_bytes()),
             Matcher::Regex(pattern) => pattern.is_match(text, budget) == Ok(true),
+        }
+    }
+
+    fn matches_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> bool {
+        match self {
+            Matcher::Exact(exact) => text.eq_ignore_ascii_case(exact.as_bytes()),
+            Matcher::Prefix(prefix) => {
+                text.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix.as_bytes()))
+            }
+            Matcher::Regex(pattern) => pattern.is_match_in_any_case(text, budget) == Ok(true),
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use std::sync::atomic::{AtomicIsize, Ordering};
 
-use regex_automata::nfa::thompson::{NFA, State};
+use regex_automata::nfa::thompson::{NFA, State, Transition};
 use regex_automata::util::look::{Look, LookSet};
 use regex_automata::util::primitives::{SmallIndex, StateID};
 
@@ -142,20 +142,26 @@ impl Automaton {
         self.nfa.group_info().slot_len()
     }
 
-    /// Returns whether the regex matches, and fills `slots` with the offsets of the leftmost-first match.
-    pub(super) fn search(
+    /// Returns whether the regex matches, and fills `slots` with the offsets of the leftmost-first match. With
+    /// `ANY_CASE`, letters also take the transitions of [`next_in_other_case`].
+    pub(super) fn search<const ANY_CASE: bool>(
         &self,
         text: &[u8],
         slots: &mut [Option<u32>],
         budget: &MatchBudget,
     ) -> Result<bool, OverBudget> {
         let mut steps = Steps(budget.0.load(Ordering::Relaxed));
-        let result = self.backtrack(text, slots, &mut steps);
+        let result = self.backtrack::<ANY_CASE>(text, slots, &mut steps);
         budget.0.store(steps.0, Ordering::Relaxed);
         result
     }
 
-    fn backtrack(&self, text: &[u8], slots: &mut [Option<u32>], steps: &mut Steps) -> Result<bool, OverBudget> {
+    fn backtrack<const ANY_CASE: bool>(
+        &self,
+        text: &[u8],
+        slots: &mut [Option<u32>],
+        steps: &mut Steps,
+    ) -> Result<bool, OverBudget> {
         steps.take(START_STEPS + slots.len() + self.branch_count / 2)?;
         let mut visited = Visited { rows: vec![0; self.branch_count], bits: Vec::new(), words: text.len() / 64 + 1 };
         let mut stack = Vec::new();
@@ -170,10 +176,16 @@ impl Automaton {
                 continue;
             };
             steps.take(1)?;
+            if ANY_CASE && let Some(next) = text.get(at).and_then(|byte| next_in_other_case(self.nfa.state(id), *byte))
+            {
+                steps.take(2)?;
+                stack.push(Frame::Try(next, at + 1));
+            }
             current = match self.nfa.state(id) {
                 State::ByteRange { trans } => trans.matches(text, at).then_some((trans.next, at + 1)),
                 State::Sparse(sparse) => {
-                    steps.take(sparse.transitions.len() / 4)?;
+                    let scans = if ANY_CASE { 3 } else { 1 };
+                    steps.take(scans * (sparse.transitions.len() / 4))?;
                     sparse.matches(text, at).map(|next| (next, at + 1))
                 }
                 State::Dense(dense) => dense.matches(text, at).map(|next| (next, at + 1)),
@@ -192,7 +204,7 @@ impl Automaton {
                 }
                 State::Union { .. } | State::BinaryUnion { .. } => {
                     let is_new = visited.insert(self.branches[id.as_usize()].number, at, steps)?;
-                    if is_new { self.branch(id, text, at, &mut stack, steps)? } else { None }
+                    if is_new { self.branch::<ANY_CASE>(id, text, at, &mut stack, steps)? } else { None }
                 }
                 State::Fail => None,
                 State::Match { .. } => return Ok(true),
@@ -202,7 +214,7 @@ impl Automaton {
 
     /// Returns the first alternative that can start at `at`, and pushes the others.
     #[inline]
-    fn branch(
+    fn branch<const ANY_CASE: bool>(
         &self,
         id: StateID,
         text: &[u8],
@@ -217,7 +229,9 @@ impl Automaton {
         if repeat != 0 {
             // Runs end at fixed offsets, so that two that overlap soon reach the same position.
             let rest = &text[at..text.len().min((at + 1).next_multiple_of(RUN_BYTES_MAX))];
-            let run = rest.iter().position(|byte| table[class(byte)] != repeat).unwrap_or(rest.len());
+            let ends_run =
+                |byte: &u8| table[class(byte)] != repeat || ANY_CASE && table[class(&other_case(*byte))] & !repeat != 0;
+            let run = rest.iter().position(ends_run).unwrap_or(rest.len());
             if run > 0 {
                 steps.take(1 + run / RUN_BYTES_PER_STEP)?;
                 return Ok(Some((id, at + run)));
@@ -230,6 +244,9 @@ impl Automaton {
         steps.take(1 + width / 4)?;
         let mut first = None;
         for (index, mut bits) in row.iter().copied().enumerate().rev() {
+            if ANY_CASE && let Some(byte) = text.get(at) {
+                bits |= table[class(&other_case(*byte)) * width + index];
+            }
             while let Some(bit) = bits.checked_ilog2() {
                 bits ^= 1 << bit;
                 if let Some(later) = first {
@@ -280,6 +297,26 @@ fn alternatives<'s>(state: &'s State, pair: &'s mut [StateID; 2]) -> &'s [StateI
         }
         _ => &[],
     }
+}
+
+fn other_case(byte: u8) -> u8 {
+    if byte.is_ascii_uppercase() { byte.to_ascii_lowercase() } else { byte.to_ascii_uppercase() }
+}
+
+/// Returns the state that only the other case of `byte` leads to.
+fn next_in_other_case(state: &State, byte: u8) -> Option<StateID> {
+    let transitions: &[Transition] = match state {
+        State::ByteRange { trans } => std::slice::from_ref(trans),
+        State::Sparse(sparse) => &sparse.transitions,
+        _ => return None,
+    };
+    let find = |byte| transitions.iter().find(|one| one.matches_byte(byte));
+    let other = find(other_case(byte))?;
+    // `[A-Z]` and `[^a]` are written to exclude `a`.
+    if byte.is_ascii_lowercase() && other.start != other.end {
+        return None;
+    }
+    find(byte).is_none_or(|own| own.next != other.next).then_some(other.next)
 }
 
 /// Returns whether `state` consumes a byte and then always continues with the state `id`.

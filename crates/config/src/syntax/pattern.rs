@@ -220,18 +220,28 @@ impl Pattern {
 
     /// Returns whether the regex matches `text`.
     pub fn is_match(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        Ok(self.required.search(text, &mut [], budget)? && !self.excludes(text, budget)?)
+        Ok(self.required.search::<false>(text, &mut [], budget)? && !self.excludes(text, budget)?)
     }
 
     /// Returns whether a negative lookahead rules out `text`.
     pub fn excludes(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search(text, &mut [], budget))
+        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search::<false>(text, &mut [], budget))
+    }
+
+    /// Like [`Pattern::is_match`], but ignores ASCII case, except that a range of upper-case letters matches only those.
+    pub fn is_match_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
+        Ok(self.required.search::<true>(text, &mut [], budget)? && !self.excludes(text, budget)?)
+    }
+
+    /// Like [`Pattern::excludes`], but ignores case as [`Pattern::is_match_in_any_case`] does.
+    pub fn excludes_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
+        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search::<true>(text, &mut [], budget))
     }
 
     /// Returns the capture groups for a `path` that matches.
     pub fn captures(&self, path: impl AsRef<[u8]>, budget: &MatchBudget) -> Result<Captures, OverBudget> {
         let mut slots = vec![None; self.required.slots()];
-        self.required.search(path.as_ref(), &mut slots, budget)?;
+        self.required.search::<false>(path.as_ref(), &mut slots, budget)?;
         Ok(Captures(slots.chunks_exact(2).map(|ends| Some(ends[0]? as usize..ends[1]? as usize)).collect()))
     }
 }
@@ -284,10 +294,19 @@ impl LiteralPrefix {
 
     /// Returns whether the regex can match `path`. The result is exact unless the rest is [`Rest::Expression`].
     pub fn admits(&self, path: &[u8]) -> bool {
+        self.compare(path, self.any_case)
+    }
+
+    /// Like [`LiteralPrefix::admits`], but ignores ASCII case.
+    pub fn admits_in_any_case(&self, path: &[u8]) -> bool {
+        self.compare(path, true)
+    }
+
+    fn compare(&self, path: &[u8], any_case: bool) -> bool {
         let text = self.text.as_bytes();
         path.split_at_checked(text.len()).is_some_and(|(start, rest)| {
             (self.rest != Rest::Nothing || rest.is_empty())
-                && if self.any_case { start.eq_ignore_ascii_case(text) } else { start == text }
+                && if any_case { start.eq_ignore_ascii_case(text) } else { start == text }
         })
     }
 }

@@ -304,6 +304,11 @@ impl Rule {
     /// Evaluates a regex path. Exact and prefix paths are looked up in the index instead.
     pub(crate) fn matches_regex_path(&self, request: &Request<'_>) -> bool {
         request.encodings().any(|path| match &self.path {
+            PathRule::Regex(expression) if request.any_case => {
+                let (pattern, start) = &**expression;
+                start.admits_in_any_case(path) && pattern.is_match_in_any_case(path, request.budget) == Ok(true)
+            }
+            PathRule::Literal(literal) if request.any_case => literal.admits_in_any_case(path),
             PathRule::Regex(expression) => {
                 let (pattern, start) = &**expression;
                 start.admits(path) && request.is_match(pattern, path)
@@ -311,6 +316,31 @@ impl Rule {
             PathRule::Literal(literal) => literal.admits(path),
             PathRule::Exact(_) | PathRule::Prefix(_) => false,
         })
+    }
+
+    /// Returns the text of an exact or prefix path.
+    pub(crate) fn indexed_path(&self) -> Option<&str> {
+        match &self.path {
+            PathRule::Exact(path) | PathRule::Prefix(path) => Some(path),
+            PathRule::Regex(_) | PathRule::Literal(_) => None,
+        }
+    }
+
+    /// Returns whether the path is a case-insensitive regex.
+    pub(crate) fn ignores_case(&self) -> bool {
+        match &self.path {
+            PathRule::Regex(expression) => expression.1.any_case,
+            PathRule::Literal(literal) => literal.any_case,
+            PathRule::Exact(_) | PathRule::Prefix(_) => false,
+        }
+    }
+
+    /// Returns whether a lower-case path could fail to match only because of its case.
+    pub(crate) fn may_require_upper_case(&self) -> bool {
+        match self.indexed_path() {
+            Some(path) => path.bytes().any(|byte| byte.is_ascii_uppercase()),
+            None => !self.ignores_case(),
+        }
     }
 
     /// Returns the path's regex, unless the path is literal text.

@@ -8,7 +8,7 @@ use http::HeaderMap;
 
 use super::access::Access;
 use super::ambiguity;
-use super::fragment::{Fragment, PathRule};
+use super::fragment::Fragment;
 use super::request::Request;
 use super::table::{Entry, Found, HostTable, HostnameTable, Index};
 
@@ -25,8 +25,8 @@ pub struct MatchedHost<'t, F, H> {
 pub enum MatchError {
     /// A lenient backend could interpret the path as one that is protected differently.
     ///
-    /// This concerns `%2F`, `%5C`, `//`, `;`, `%3B` and escaped control characters. Otherwise `/x%5Cadmin` could reach
-    /// the handler for `/x/admin` under the policies of `/x`.
+    /// This concerns `%2F`, `%5C`, `//`, `;`, `%3B`, escaped control characters and case. Otherwise `/x%5Cadmin` could
+    /// reach the handler for `/x/admin` under the policies of `/x`.
     ///
     /// It also concerns a request whose content type would take it past a protected route of the other kind, gRPC or
     /// HTTP.
@@ -126,7 +126,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         // Streams have no regexes.
         let budget = MatchBudget::default();
         let request = Request::new("", "/", &headers, None, &budget);
-        self.first(&request).map(|first| first.entry.found(&request, None))
+        self.first(&request, |_, _| true).map(|first| first.entry.found(&request, None))
     }
 
     /// Selects the route. `may_replace` says whether it may serve a request that could be meant for another.
@@ -146,7 +146,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         written: &Request<'_>,
         may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
-        let first = |request: &Request<'_>| match self.first(request) {
+        let first = |request: &Request<'_>| match self.first(request, |_, _| true) {
             Some(Candidate { entry, passed_over: Some(other), .. }) if !may_replace(entry, other) => {
                 Err(MatchError::Ambiguous)
             }
@@ -154,7 +154,9 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         };
         let as_written = first(written)?;
         if ambiguity::is_plain(written.path()) {
-            return Ok(as_written.map(|first| first.entry.found(written, None)));
+            let Some(selected) = as_written else { return Ok(None) };
+            self.check_case(written, selected, &may_replace)?;
+            return Ok(Some(selected.entry.found(written, None)));
         }
         let merged = ambiguity::merged(written.path());
         let merged = written.with_path(&merged);
@@ -173,6 +175,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
             }) {
                 return Err(MatchError::Ambiguous);
             }
+            self.check_case(&request, selected, &may_replace)?;
             let other = if interpretation == written.path() { as_written } else { first(&request)? };
             let Some(other) = other else { continue };
             let conflicts = match other.order(selected) {
@@ -189,17 +192,68 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         Ok(Some(selected.entry.found(written, by_merged)))
     }
 
-    fn first(&self, request: &Request<'_>) -> Option<Candidate<'t, F>> {
+    /// Fails if a backend that ignores case, such as Express or ASP.NET, could take the path for that of a route that
+    /// `selected` may not replace.
+    fn check_case(
+        &self,
+        request: &Request<'_>,
+        selected: Candidate<'t, F>,
+        may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
+    ) -> Result<(), MatchError> {
+        if request.lowercased.is_none() && !self.indexes().any(|index| index.may_require_upper_case()) {
+            return Ok(());
+        }
+        let rule = selected.entry.rule();
+        if let Some(pattern) = rule.pattern()
+            && !rule.ignores_case()
+            && request.encodings().any(|path| pattern.excludes_in_any_case(path, request.budget) != Ok(false))
+        {
+            return Err(MatchError::Ambiguous);
+        }
+        let is_eligible = |at: usize, entry: &Entry<F>| {
+            let precedes = if at != selected.depth / 2 {
+                at < selected.depth / 2
+            } else if entry.fragment.is_grpc() == selected.entry.fragment.is_grpc() {
+                entry.order(selected.entry).is_lt()
+            } else {
+                may_be_longer(entry, selected.entry)
+            };
+            // Routes for both `/a` and `/A` show that their owner distinguishes them.
+            let paths = rule.indexed_path().zip(entry.rule().indexed_path());
+            let is_variant = paths.is_some_and(|(ours, theirs)| ours != theirs && ours.eq_ignore_ascii_case(theirs));
+            // Otherwise one namespace could block the paths of another by claiming them in upper case.
+            let is_own = entry.namespace() == selected.entry.namespace();
+            precedes && is_own && !entry.rule().ignores_case() && !is_variant
+        };
+        let mut request = request.with_path(request.path());
+        request.any_case = true;
+        let Some(other) = self.first(&request, is_eligible) else { return Ok(()) };
+        let bypasses = |entry| !may_replace(selected.entry, entry);
+        if bypasses(other.entry) || other.passed_over.is_some_and(bypasses) {
+            return Err(MatchError::Ambiguous);
+        }
+        Ok(())
+    }
+
+    /// Returns the indexes of the hostnames, the most specific first, and then that of the host.
+    fn indexes(&self) -> impl Iterator<Item = &'t Arc<Index<F>>> {
+        self.hostnames.iter().map(|table| &table.index).chain([self.table.index()])
+    }
+
+    /// Returns the first match that `is_eligible` accepts. It gets the position in [`MatchedHost::indexes`].
+    fn first(&self, request: &Request<'_>, is_eligible: impl Fn(usize, &Entry<F>) -> bool) -> Option<Candidate<'t, F>> {
         let Some(narrowest) = self.hostnames.first() else {
-            return search(self.table.index(), 0, request, |_| true);
+            return search(self.table.index(), 0, request, |entry| is_eligible(0, entry));
         };
         let is_shared = |entry: &Entry<F>| {
             let exclusive = &narrowest.exclusive;
             exclusive.is_empty()
                 || exclusive.iter().any(|(namespace, _)| namespace.as_deref() == Some(entry.namespace()))
         };
-        let indexes = self.hostnames.iter().map(|table| &table.index).chain([self.table.index()]);
-        indexes.enumerate().find_map(|(at, index)| search(index, at, request, |entry| at == 0 || is_shared(entry)))
+        let mut indexes = self.indexes().enumerate();
+        indexes.find_map(|(at, index)| {
+            search(index, at, request, |entry| is_eligible(at, entry) && (at == 0 || is_shared(entry)))
+        })
     }
 }
 
@@ -220,11 +274,12 @@ fn search<'t, F>(
     let Some(entry) = first(is_grpc) else {
         return Some(Candidate { depth: 2 * at + 1, entry: other?, passed_over: None });
     };
-    // A regex may be as wide as `/` or as narrow as any path.
-    let length = |entry: &Entry<F>, of_regex| match &entry.rule().path {
-        PathRule::Exact(path) | PathRule::Prefix(path) => path.len(),
-        PathRule::Regex(_) | PathRule::Literal(_) => of_regex,
-    };
-    let passed_over = other.filter(|other| length(other, usize::MAX) > length(entry, 1));
+    let passed_over = other.filter(|other| may_be_longer(other, entry));
     Some(Candidate { depth: 2 * at, entry, passed_over })
+}
+
+/// Returns whether the path of `one` may be longer than that of `other`. A regex may be as wide as `/` or as narrow as
+/// any path.
+fn may_be_longer<F>(one: &Entry<F>, other: &Entry<F>) -> bool {
+    one.rule().indexed_path().map_or(usize::MAX, str::len) > other.rule().indexed_path().map_or(1, str::len)
 }

@@ -8,6 +8,8 @@ use config::{MatchBudget, Pattern};
 use http::header::{CONTENT_TYPE, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
+use super::ambiguity::lowercased;
+
 /// A request being matched.
 pub(crate) struct Request<'r> {
     pub(crate) method: &'r str,
@@ -15,6 +17,10 @@ pub(crate) struct Request<'r> {
     path: &'r str,
     /// The [`config::compared`] form, used for exact and prefix matches.
     pub(crate) compared: Cow<'r, str>,
+    /// `compared` in lower case, unless they are equal.
+    pub(crate) lowercased: Option<String>,
+    /// Whether the path is matched as a case-insensitive backend would.
+    pub(crate) any_case: bool,
     /// The [`config::decoded`] form, unless it equals `compared`.
     decoded: OnceCell<Option<Vec<u8>>>,
     headers: &'r HeaderMap,
@@ -35,6 +41,8 @@ impl<'r> Request<'r> {
         Request {
             method,
             path,
+            lowercased: lowercased(&compared),
+            any_case: false,
             compared,
             decoded: OnceCell::new(),
             headers,

@@ -40,7 +40,9 @@ pub(crate) struct Index<F> {
     fragments: usize,
     /// The fragments for gRPC, without those of hostnames.
     grpc_fragments: usize,
-    /// Keyed by the [`config::compared`] form of the path.
+    /// The fragments with a match that may require upper case, without those of hostnames.
+    upper_case_fragments: usize,
+    /// Keyed by the [`config::compared`] form of the path, in lower case.
     exact: SharedMap<List<F>>,
     prefix: SharedMap<List<F>>,
     /// The regex matches.
@@ -93,6 +95,7 @@ impl<F> Default for Index<F> {
         Index {
             fragments: 0,
             grpc_fragments: 0,
+            upper_case_fragments: 0,
             exact: SharedMap::default(),
             prefix: SharedMap::default(),
             unindexed: None,
@@ -227,15 +230,23 @@ impl<F> Index<F> {
         self.grpc_fragments > 0
     }
 
+    pub(crate) fn may_require_upper_case(&self) -> bool {
+        self.upper_case_fragments > 0
+    }
+
     /// Returns the first matching entry among those that `is_eligible` accepts.
     ///
     /// Regexes run last and in key order, so a route can spend the budget only of requests that it could take.
     pub(crate) fn first(&self, request: &Request<'_>, is_eligible: impl Fn(&Entry<F>) -> bool) -> Option<&Entry<F>> {
-        let matches = |entry: &Entry<F>| is_eligible(entry) && entry.rule().matches_conditions(request);
+        let matches_case = |entry: &Entry<F>| {
+            request.any_case || entry.rule().indexed_path().is_none_or(|path| request.compared.starts_with(path))
+        };
+        let matches =
+            |entry: &Entry<F>| matches_case(entry) && is_eligible(entry) && entry.rule().matches_conditions(request);
         let mut best: Option<&Entry<F>> = None;
         let mut deferred = Vec::new();
         let mut hasher = Hasher::new();
-        let path = &*request.compared;
+        let path = request.lowercased.as_deref().unwrap_or(&request.compared);
         let bytes = path.as_bytes();
         for (at, byte) in bytes.iter().enumerate() {
             // Every `/` but the first ends an element, and with it a prefix.
@@ -284,7 +295,12 @@ impl<F> Index<F> {
         let grpc = |fragments: &[Arc<Fragment<F>>]| {
             fragments.iter().filter(|fragment| fragment.is_grpc() && fragment.hostname() == hostname).count()
         };
+        let upper_case = |fragments: &[Arc<Fragment<F>>]| {
+            let own = fragments.iter().filter(|fragment| fragment.hostname() == hostname);
+            own.filter(|fragment| fragment.rules().iter().any(Rule::may_require_upper_case)).count()
+        };
         let mut index = Index {
+            upper_case_fragments: self.upper_case_fragments + upper_case(added) - upper_case(removed),
             grpc_fragments: self.grpc_fragments + grpc(added) - grpc(removed),
             fragments: self.fragments + added.len() - removed.len(),
             exact: self.exact.clone(),
@@ -292,7 +308,7 @@ impl<F> Index<F> {
             unindexed: self.unindexed.clone(),
         };
         let gone: BTreeSet<*const Fragment<F>> = removed.iter().map(Arc::as_ptr).collect();
-        let mut touched: BTreeMap<ListKey<'_>, Vec<Entry<F>>> = BTreeMap::new();
+        let mut touched: BTreeMap<ListKey, Vec<Entry<F>>> = BTreeMap::new();
         for fragment in removed.iter().filter(|fragment| fragment.hostname() == hostname) {
             for rule in fragment.rules() {
                 touched.entry(ListKey::of(rule)).or_default();
@@ -313,8 +329,8 @@ impl<F> Index<F> {
                 List::of(list)
             };
             match place {
-                ListKey::Exact(path) => put(&mut index.exact, path, merge),
-                ListKey::Prefix(path) => put(&mut index.prefix, path, merge),
+                ListKey::Exact(path) => put(&mut index.exact, &path, merge),
+                ListKey::Prefix(path) => put(&mut index.prefix, &path, merge),
                 ListKey::Unindexed => index.unindexed = merge(index.unindexed.as_ref()),
             }
         }
@@ -324,17 +340,18 @@ impl<F> Index<F> {
 
 /// Identifies the list that a match belongs to.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum ListKey<'a> {
-    Exact(&'a Arc<str>),
-    Prefix(&'a Arc<str>),
+enum ListKey {
+    Exact(Arc<str>),
+    Prefix(Arc<str>),
     Unindexed,
 }
 
-impl<'a> ListKey<'a> {
-    fn of(rule: &'a Rule) -> ListKey<'a> {
+impl ListKey {
+    fn of(rule: &Rule) -> ListKey {
+        let key = |path: &Arc<str>| ambiguity::lowercased(path).map_or_else(|| Arc::clone(path), Arc::from);
         match &rule.path {
-            PathRule::Exact(path) => ListKey::Exact(path),
-            PathRule::Prefix(path) => ListKey::Prefix(path),
+            PathRule::Exact(path) => ListKey::Exact(key(path)),
+            PathRule::Prefix(path) => ListKey::Prefix(key(path)),
             PathRule::Regex(..) | PathRule::Literal(_) => ListKey::Unindexed,
         }
     }

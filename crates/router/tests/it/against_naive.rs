@@ -95,7 +95,14 @@ fn indexed(router: &Router<u32, ()>, listener: ListenerName, request: &TestReque
     let query: Vec<String> = request.query.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let table = router.find_host(listener, &request.name)?;
     let found = table
-        .route(request.method, &request.path, &headers, Some(&query.join("&")), &Default::default())
+        .route_by_access(
+            request.method,
+            &request.path,
+            &headers,
+            Some(&query.join("&")),
+            &Default::default(),
+            |_, _| Some(Access::default()),
+        )
         .expect("no odd spelling");
     found.map(|found| (FragmentName::from_name(found.fragment.name()).expect("a fragment's name"), found.claim))
 }
@@ -456,6 +463,9 @@ fn a_request_tries_its_own_kind_first_unless_that_bypasses_a_longer_path() {
             assert_eq!(route("POST", longer), Err(router::MatchError::Ambiguous), "{types:?} {path} bypasses {longer}");
         }
     }
+    let access = |of: &Fragment<&str>, _| Some(Access { tls_only: *of.payload() == "grpc-long", ..Access::default() });
+    let found = host.route_by_access("POST", "/a/b/C", &HeaderMap::new(), None, &Default::default(), access);
+    assert_eq!(found.err(), Some(router::MatchError::Ambiguous), "another case and content type bypass grpc-long");
 }
 
 #[test]

@@ -224,3 +224,67 @@
     GET x.io/a: guard
     GET x.io/a%20: "400"
     GET x.io/a;1: "400"
+
+- story: Another case cannot bypass a protected path
+  routes:
+    - {name: public, prefix: /admin/public, access: []}
+    - {name: admin, prefix: /admin}
+    - {name: metrics, exact: /metrics}
+    - {name: broken, prefix: /broken, access: [refused]}
+    - {name: docs, prefix: /docs, access: []}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/admin/X: admin
+    GET x.io/admin/PUBLIC: admin
+    GET x.io/ADMIN: "400"
+    GET x.io/%41dmin/x: "400"
+    GET x.io//Admin: "400"
+    GET x.io/Admin;x/y: "400"
+    GET x.io/Metrics: "400"
+    GET x.io/Broken: "400"
+    GET x.io/Metrics/x: rest
+    GET x.io/ADMINS: rest
+    GET x.io/ADMIN/public: rest
+    GET x.io/DOCS: rest
+
+- story: Lower case cannot bypass a protected path with upper-case letters
+  routes:
+    - {name: users, prefix: /manageUsers}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/manageUsers: users
+    GET x.io/manageusers/1: "400"
+    GET x.io/MANAGEUSERS: "400"
+
+- story: Another case cannot bypass a protected regex or a lookahead
+  routes:
+    - {name: literal, regex: /Literal}
+    - {name: users, regex: '/v\d/.*(?:deleteUser|DropUser)$'}
+    - {name: keys, regex: '/keys/[a-f]+$'}
+    - {name: others, regex: '/x/[^a]+$'}
+    - {name: files, regex: '/files/(?!secret)', access: []}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/literal: "400"
+    GET x.io/v1/a/deleteUser: users
+    GET x.io/v1/a/deleteuser: "400"
+    GET x.io/V1/a/dropUSER: "400"
+    GET x.io/V1/a/getUser: rest
+    GET x.io/keys/aBc: "400"
+    GET x.io/x/bab: rest
+    GET x.io/files/SECRET: "400"
+    GET x.io/files/OTHER: files
+
+- story: Routes that differ only in case are distinct, and another namespace cannot block or open a path by case
+  routes:
+    - {name: opener, prefix: /ADMIN/x, namespace: other, access: []}
+    - {name: blocker, prefix: /SHOP, namespace: other}
+    - {name: admin, prefix: /admin}
+    - {name: lower, prefix: /a}
+    - {name: upper, prefix: /A, access: []}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/a: lower
+    GET x.io/A: upper
+    GET x.io/shop: rest
+    GET x.io/Admin/x: "400"

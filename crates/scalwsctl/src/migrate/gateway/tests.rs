@@ -388,9 +388,10 @@ fn other_spellings_of_a_protected_rewrite_do_not_fall_to_a_wider_route() {
     let converted = convert(&[admin, ingress("a/site", "h.test", &[("/", "Prefix", "s1")], &[])]);
     assert_eq!(converted.plan.replaced.len(), 2, "{}", converted.said("gateway"));
     assert_eq!(converted.outcome("http://h.test/admin/x"), "a/s0:80 h.test/x, [Password]");
-    assert_eq!(converted.outcome("http://h.test/ADMIN/x"), "404");
+    assert_eq!(converted.outcome("http://h.test/ADMIN/x"), "400");
+    assert!(converted.plan.objects.iter().any(|object| object["spec"]["rules"][0]["respond"]["statusCode"] == 404));
     assert_eq!(converted.outcome("http://h.test/administer"), "a/s1:80 h.test/administer");
-    assert!(converted.said("routing").contains("http://h.test/ADMIN gets 404"), "{}", converted.said("routing"));
+    assert!(converted.said("routing").contains("http://h.test/ADMIN gets 400"), "{}", converted.said("routing"));
 }
 
 #[test]

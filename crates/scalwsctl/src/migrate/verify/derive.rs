@@ -50,7 +50,9 @@ pub(super) fn requests(ingresses: &[NginxIngress], protected_headers: &[String])
             all.extend(examples.iter().flat_map(|example| Request::get(host, example)));
             let first = &examples[0];
             for target in sample_paths::around(first).into_iter().chain(evasions(first)) {
-                let is_ambiguous = ["//", ";", "%2F"].iter().any(|part| target.contains(part));
+                let has_other_case =
+                    target.chars().zip(first.chars()).any(|(a, b)| a != b && a.eq_ignore_ascii_case(&b));
+                let is_ambiguous = has_other_case || ["//", ";", "%2F"].iter().any(|part| target.contains(part));
                 all.extend(Request::get(host, &target).into_iter().map(|it| Request { is_ambiguous, ..it }));
             }
             for header in &headers {

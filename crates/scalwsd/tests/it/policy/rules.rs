@@ -72,6 +72,19 @@ async fn no_encoding_of_a_path_evades_a_rule() {
 }
 
 #[tokio::test]
+async fn another_case_of_a_path_does_not_evade_a_rule_that_denies() {
+    let mut guarded = Guarded::new().await;
+    let paths = json!([{"prefix": "/private"}, {"exact": "/getKey"}, {"regex": r"\.bak$"}, {"regex": "^/x/[A-Z]"}]);
+    let respond = json!({"when": [{"test": {"path": [{"exact": "/Docs"}]}}], "status": 204});
+    guarded.set_policy(json!({"rules": [deny(json!({"path": paths}), false), respond]})).await;
+    for (status, paths) in [(400, "/PRIVATE/a /getkey /a.Bak /a.BAK;v"), (200, "/PUBLIC /docs /x/a"), (403, "/x/A")] {
+        for path in paths.split(' ') {
+            assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, status, "{path}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_lowercase_method_does_not_evade_a_rule() {
     let mut guarded = Guarded::new().await;
     guarded.set_policy(json!({"rules": [deny(json!({"method": ["DELETE"]}), false)]})).await;

@@ -1,5 +1,7 @@
 //! These deliberate differences in path normalization cannot be reproduced by an nginx configuration.
 
+use std::collections::BTreeSet;
+
 use super::Seen;
 
 /// The path of a request.
@@ -12,15 +14,25 @@ pub(super) struct Path<'a> {
 }
 
 /// Rewrites a path so that nginx parses it as other servers do.
-pub(super) fn interpretations(path: &str) -> [String; 4] {
+pub(super) fn interpretations(path: &str) -> BTreeSet<String> {
     let decoded = path.replace("%2F", "/");
     let after_authority = decoded.strip_prefix("//").map(|rest| rest.find('/').map_or("/", |at| &rest[at..]));
-    [
+    let paths = [
         path.replace("//", "/~/").replace("%2F", "~2F"),
         path.split(';').next().unwrap_or_default().to_owned(),
         path.replace("%0A", ""),
         after_authority.unwrap_or(path).to_owned(),
-    ]
+        path.to_owned(),
+    ];
+    // `/Bar` is the only generated route with an upper-case letter.
+    let cases = |path: String| {
+        let mut lower = path.to_ascii_lowercase();
+        for letter in ('A'..='Z').chain('a'..='z') {
+            lower = lower.replace(&format!("%{:x}", u32::from(letter)), &letter.to_ascii_lowercase().to_string());
+        }
+        [lower.replacen("bar", "Bar", 1), lower, path]
+    };
+    paths.into_iter().flat_map(cases).collect()
 }
 
 /// Whether a class explains a difference: the path, what nginx did, and what we did.
@@ -29,7 +41,7 @@ type Explains = fn(&Path<'_>, &Seen, &Seen) -> bool;
 /// The classes, by name.
 pub(super) const SPELLINGS: [(&str, Explains); 7] = [
     ("AmbiguousPath", |path, _, ours| is_refused(ours) && ["..;", "\\"].iter().any(|odd| path.written.contains(odd))),
-    ("AmbiguousSeparator", |path, _, ours| path.bypasses && is_refused(ours)),
+    ("AmbiguousRoute", |path, _, ours| path.bypasses && is_refused(ours)),
     ("NewlineInRegex", |path, _, ours| {
         let restored = path.with_tilde.iter().map(|(name, value)| (name.clone(), value.replace('~', "%0A")));
         path.written.contains("%0A") && restored.collect::<Seen>() == *ours

@@ -121,7 +121,7 @@ const PATHS: [&str; 20] = [
     "/metrics",
 ];
 /// Other spellings of a path. The proxy normalizes or rejects them, so only the status is compared.
-const SPELLINGS: [&str; 4] = ["//metrics", "/%6Detrics", "/a/../metrics", "/a%2Ebak"];
+const SPELLINGS: [&str; 5] = ["/Private", "//metrics", "/%6Detrics", "/a/../metrics", "/a%2Ebak"];
 const REQUEST_HEADERS: [(&str, &[&str]); 9] = [
     ("User-Agent", &["BadBot/1", "a Mobile b", "curl"]),
     ("X-Role", &["admin", "admin", "staff", "staff", "Admin"]),

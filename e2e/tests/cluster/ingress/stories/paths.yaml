@@ -100,7 +100,8 @@
   ingresses: {a: {}, b: {at: h.test/admin, allowlist-source-range: 10.9.0.0/16}, c: {at: =h.test/one + =c.test/one}}
   requests: &plain |
     /admin /admin/x => 403
-    /ADMIN /administer /one/x /v1 => a
+    /ADMIN => 400
+    /administer /one/x /v1 => a
     /one => c
   findings: [no * RegexMode]
   then:
