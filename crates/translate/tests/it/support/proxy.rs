@@ -181,6 +181,10 @@ impl Proxy {
     fn find<'t>(&self, table: &MatchedHost<'t, Routes, HostBody>, path: &str) -> Result<Option<Found<'t>>, MatchError> {
         let access = |fragment: &Fragment<Routes>, claim: usize| {
             let route = &fragment.payload().actions.as_ref()?[claim];
+            let is_live = route.policies.iter().all(|name| self.policies.contains_key(name));
+            if !is_live || matches!(route.action, Action::Respond(_)) {
+                return None;
+            }
             let rules = route.policies.iter().filter_map(|name| AccessRules::of(name, self.policies.get(name)?));
             Some(Access {
                 to_https: route.to_https.is_some(),
