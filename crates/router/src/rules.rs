@@ -1,12 +1,14 @@
 //! Finds the first rule of a policy that matches a request.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
 
 use config::limits::POLICY_PATTERN_BYTES_MAX;
 use config::{Anchoring, MatchBudget, Pattern, PatternCompiler, RuleCondition, RuleTest, TextMatch};
 use http::HeaderName;
 use http::header::{COOKIE, HOST};
 
+use crate::routing::alias;
 use crate::routing::ambiguity::{is_plain, merged, paths_to_authorize};
 use crate::{MatchError, Networks, RequestInfo};
 
@@ -17,7 +19,8 @@ pub struct Rules(Box<[Rule]>);
 #[derive(Debug)]
 struct Rule {
     conditions: Box<[Condition]>,
-    /// Whether the status is an error. A redirect from `/A` to `/a` must not block its own target.
+    /// Whether the rule is access control, and so covers the [aliases](alias) of its paths. A redirect from `/A` to `/a`
+    /// must not block its own target.
     denies: bool,
 }
 
@@ -29,7 +32,7 @@ struct Condition {
 
 #[derive(Debug)]
 enum Test {
-    Path(Box<[Matcher]>),
+    Path { written: Box<[Matcher]>, aliases: Box<[Matcher]> },
     Method(Box<[String]>),
     Host(Box<[Matcher]>),
     Header(HeaderName, Box<[Matcher]>),
@@ -53,7 +56,8 @@ impl Rules {
         let mut patterns = PatternCompiler::new(POLICY_PATTERN_BYTES_MAX);
         let compile = |rule: &config::Rule| {
             let conditions = rule.when.iter().map(|condition| Condition::new(condition, &mut patterns));
-            Ok(Rule { conditions: conditions.collect::<Result<_, String>>()?, denies: rule.status >= 400 })
+            let denies = rule.status >= 400 || rule.when.iter().any(|one| matches!(one.test, RuleTest::Client(_)));
+            Ok(Rule { conditions: conditions.collect::<Result<_, String>>()?, denies })
         };
         rules.iter().map(compile).collect::<Result<_, _>>().map(Rules)
     }
@@ -75,23 +79,23 @@ impl Rules {
         let path = Path::new(merged.as_deref().unwrap_or(info.path));
         // The rules that fail only because of the path.
         let mut candidates = Vec::new();
-        let mut matches_other_case = false;
+        let mut matches_alias = false;
         for (index, rule) in self.0.iter().enumerate() {
             if !rule.conditions.iter().all(|condition| condition.holds_for_request(info)) {
                 continue;
             }
-            // Most requests match in neither case, and need only this search.
+            // Most requests match no alias, and need only this search.
             if path.satisfies(rule, rule.denies, info.budget) {
                 if !rule.denies || path.satisfies(rule, false, info.budget) {
                     return Ok(Some(index));
                 }
-                matches_other_case = true;
+                matches_alias = true;
             }
             if merged.is_some() {
                 candidates.push(rule);
             }
         }
-        if matches_other_case {
+        if matches_alias {
             return Err(MatchError::Ambiguous);
         }
         if !candidates.is_empty() {
@@ -119,35 +123,60 @@ struct Path<'a> {
     compared: Cow<'a, str>,
     /// For regexes, unless it equals `compared`.
     decoded: Option<Vec<u8>>,
+    /// `decoded` with its non-ASCII letters in lower case, unless they are equal.
+    folded: Option<Vec<u8>>,
+    alias_key: OnceCell<String>,
 }
 
 impl Path<'_> {
     fn new(path: &str) -> Path<'_> {
         let compared = config::compared(path);
-        Path { decoded: compared.contains('%').then(|| config::decoded(path)), compared }
+        Path {
+            decoded: compared.contains('%').then(|| config::decoded(path)),
+            folded: alias::fold_non_ascii(path).as_deref().map(config::decoded),
+            alias_key: OnceCell::new(),
+            compared,
+        }
     }
 
-    /// Returns whether all path conditions of a rule hold. With `any_case`, those that are not negated ignore case.
-    fn satisfies(&self, rule: &Rule, any_case: bool, budget: &MatchBudget) -> bool {
-        let text = |matcher: &Matcher| match (matcher, &self.decoded) {
-            (Matcher::Regex(_), Some(decoded)) => decoded,
-            _ => self.compared.as_bytes(),
+    /// Returns whether all path conditions of a rule hold. `with_aliases` applies to those that are not negated.
+    fn satisfies(&self, rule: &Rule, with_aliases: bool, budget: &MatchBudget) -> bool {
+        let decoded = self.decoded.as_deref().unwrap_or(self.compared.as_bytes());
+        let matches = |matcher: &Matcher| match matcher {
+            Matcher::Regex(_) => matcher.matches(decoded, budget),
+            _ => matcher.matches(self.compared.as_bytes(), budget),
+        };
+        let matches_alias = |matcher: &Matcher| match matcher {
+            Matcher::Regex(pattern) => {
+                let mut paths = [decoded].into_iter().chain(self.folded.as_deref());
+                paths.any(|path| pattern.matches_alias(path, budget) == Ok(true))
+            }
+            _ => matcher.matches(self.alias_key.get_or_init(|| alias_key(&self.compared)).as_bytes(), budget),
         };
         rule.conditions.iter().all(|condition| match &condition.test {
-            Test::Path(matchers) if any_case && !condition.not => {
-                matchers.iter().any(|one| one.matches_in_any_case(text(one), budget))
+            Test::Path { written, aliases } if with_aliases && !condition.not => {
+                // A prefix that ends within a character is not a prefix of the key.
+                let is_prefix = |one: &Matcher| matches!(one, Matcher::Prefix(_)) && matches(one);
+                written.iter().any(is_prefix) || aliases.iter().any(matches_alias)
             }
-            Test::Path(matchers) => matchers.iter().any(|one| one.matches(text(one), budget)) != condition.not,
+            Test::Path { written, .. } => written.iter().any(matches) != condition.not,
             _ => true,
         })
     }
+}
+
+/// Returns the form that all aliases of a path share: in lower case, and with a trailing slash.
+fn alias_key(path: &str) -> String {
+    let path = path.strip_suffix('/').unwrap_or(path);
+    [alias::lowercased(path).as_deref().unwrap_or(path), "/"].concat()
 }
 
 impl Condition {
     fn new(RuleCondition { test, not }: &RuleCondition, patterns: &mut PatternCompiler) -> Result<Condition, String> {
         let test = match test {
             RuleTest::Path(values) => {
-                Test::Path(matchers(values, patterns, |path| config::compared(path).into_owned())?)
+                let written = matchers(values, patterns, |path| config::compared(path).into_owned())?;
+                Test::Path { aliases: written.iter().map(Matcher::for_aliases).collect(), written }
             }
             RuleTest::Method(methods) => Test::Method(methods.as_slice().into()),
             RuleTest::Host(values) => Test::Host(matchers(values, patterns, str::to_ascii_lowercase)?),
@@ -166,7 +195,7 @@ impl Condition {
         let holds =
             |matchers: &[Matcher], text: &[u8]| matchers.iter().any(|one| one.matches(text, info.budget)) != self.not;
         match &self.test {
-            Test::Path(_) => true,
+            Test::Path { .. } => true,
             Test::Method(methods) => methods.iter().any(|method| method == info.method) != self.not,
             Test::Host(matchers) => holds(matchers, info.host.as_bytes()),
             Test::Https => info.https != self.not,
@@ -216,13 +245,12 @@ impl Matcher {
         }
     }
 
-    fn matches_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> bool {
+    /// Returns the matcher for the [`alias_key`] of a path.
+    fn for_aliases(&self) -> Matcher {
         match self {
-            Matcher::Exact(exact) => text.eq_ignore_ascii_case(exact.as_bytes()),
-            Matcher::Prefix(prefix) => {
-                text.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix.as_bytes()))
-            }
-            Matcher::Regex(pattern) => pattern.is_match_in_any_case(text, budget) == Ok(true),
+            Matcher::Exact(path) => Matcher::Exact(alias_key(path)),
+            Matcher::Prefix(path) => Matcher::Prefix(alias::lowercased(path).unwrap_or_else(|| path.clone())),
+            Matcher::Regex(pattern) => Matcher::Regex(pattern.clone()),
         }
     }
 }

@@ -143,7 +143,8 @@ impl Automaton {
     }
 
     /// Returns whether the regex matches, and fills `slots` with the offsets of the leftmost-first match. With
-    /// `ANY_CASE`, letters also take the transitions of [`next_in_other_case`].
+    /// `ANY_CASE`, letters also take the transitions of [`next_in_other_case`]. Those are not recorded as
+    /// visited, so only the budget limits such a search.
     pub(super) fn search<const ANY_CASE: bool>(
         &self,
         text: &[u8],
@@ -312,8 +313,9 @@ fn next_in_other_case(state: &State, byte: u8) -> Option<StateID> {
     };
     let find = |byte| transitions.iter().find(|one| one.matches_byte(byte));
     let other = find(other_case(byte))?;
-    // `[A-Z]` and `[^a]` are written to exclude `a`.
-    if byte.is_ascii_lowercase() && other.start != other.end {
+    // `[^a]` is written to exclude `a`, although it matches `A`.
+    let is_negated = other.start != other.end && transitions.last().is_some_and(|last| !last.end.is_ascii());
+    if byte.is_ascii_lowercase() && is_negated {
         return None;
     }
     find(byte).is_none_or(|own| own.next != other.next).then_some(other.next)

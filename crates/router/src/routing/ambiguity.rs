@@ -23,11 +23,6 @@ pub(crate) fn is_plain(path: &str) -> bool {
     !path.bytes().any(|byte| matches!(byte, b'%' | b';')) && !path.contains("//")
 }
 
-/// Returns a path in ASCII lower case, or `None` if it has no upper-case letter.
-pub(crate) fn lowercased(path: &str) -> Option<String> {
-    path.bytes().any(|byte| byte.is_ascii_uppercase()).then(|| path.to_ascii_lowercase())
-}
-
 /// Returns the distinct interpretations of a normalized path, starting with the path itself, or `None` if there are too
 /// many to check.
 pub(crate) fn interpretations(path: &str) -> Option<Vec<String>> {

@@ -9,6 +9,7 @@ use config::{
 };
 use http::HeaderName;
 
+use super::alias;
 use super::request::Request;
 
 /// The compiled routes of one source object for one domain, with a caller-defined payload.
@@ -301,21 +302,37 @@ impl Rule {
                 .all(|(name, rule)| request.parameter(name).is_some_and(|value| rule.fits(value, request)))
     }
 
-    /// Evaluates a regex path. Exact and prefix paths are looked up in the index instead.
-    pub(crate) fn matches_regex_path(&self, request: &Request<'_>) -> bool {
-        request.encodings().any(|path| match &self.path {
-            PathRule::Regex(expression) if request.any_case => {
-                let (pattern, start) = &**expression;
-                start.admits_in_any_case(path) && pattern.is_match_in_any_case(path, request.budget) == Ok(true)
-            }
-            PathRule::Literal(literal) if request.any_case => literal.admits_in_any_case(path),
-            PathRule::Regex(expression) => {
-                let (pattern, start) = &**expression;
-                start.admits(path) && request.is_match(pattern, path)
-            }
-            PathRule::Literal(literal) => literal.admits(path),
-            PathRule::Exact(_) | PathRule::Prefix(_) => false,
-        })
+    /// Evaluates the literal text of the path. An exact or prefix rule must have been found in the index, which matches
+    /// all aliases.
+    pub(crate) fn matches_literal(&self, request: &Request<'_>) -> bool {
+        let literal = match &self.path {
+            PathRule::Exact(_) | PathRule::Prefix(_) if request.with_aliases => return true,
+            PathRule::Exact(path) => return *request.compared == **path,
+            PathRule::Prefix(path) => return request.compared.starts_with(&**path),
+            PathRule::Regex(expression) => &expression.1,
+            PathRule::Literal(literal) => literal,
+        };
+        request
+            .encodings()
+            .any(|path| if request.with_aliases { literal.admits_alias(path) } else { literal.admits(path) })
+    }
+
+    /// Evaluates the regex of the path, if it has one.
+    pub(crate) fn matches_pattern(&self, request: &Request<'_>) -> bool {
+        let Some(pattern) = self.pattern() else { return true };
+        if request.with_aliases {
+            return request.encodings().any(|path| pattern.matches_alias(path, request.budget) == Ok(true));
+        }
+        request.encodings().any(|path| request.is_match(pattern, path))
+    }
+
+    /// Returns whether the rule is for exactly this [`compared`] path.
+    pub(crate) fn is_exactly(&self, path: &str) -> bool {
+        match &self.path {
+            PathRule::Exact(exact) => **exact == *path,
+            PathRule::Literal(literal) => literal.rest == Rest::Nothing && literal.text == path,
+            PathRule::Prefix(_) | PathRule::Regex(_) => false,
+        }
     }
 
     /// Returns the text of an exact or prefix path.
@@ -326,21 +343,14 @@ impl Rule {
         }
     }
 
-    /// Returns whether the path is a case-insensitive regex.
-    pub(crate) fn ignores_case(&self) -> bool {
-        match &self.path {
-            PathRule::Regex(expression) => expression.1.any_case,
-            PathRule::Literal(literal) => literal.any_case,
-            PathRule::Exact(_) | PathRule::Prefix(_) => false,
-        }
-    }
-
-    /// Returns whether a lower-case path could fail to match only because of its case.
-    pub(crate) fn may_require_upper_case(&self) -> bool {
-        match self.indexed_path() {
-            Some(path) => path.bytes().any(|byte| byte.is_ascii_uppercase()),
-            None => !self.ignores_case(),
-        }
+    /// Returns whether a path could fail to match only because it is in lower case or has no trailing slash.
+    pub(crate) fn may_require_upper_case_or_slash(&self) -> bool {
+        let text: &str = match &self.path {
+            PathRule::Exact(path) | PathRule::Prefix(path) => path,
+            PathRule::Literal(literal) => &literal.text,
+            PathRule::Regex(_) => return true,
+        };
+        alias::has_upper_case_or_slash(text)
     }
 
     /// Returns the path's regex, unless the path is literal text.

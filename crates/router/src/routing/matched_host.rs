@@ -7,10 +7,10 @@ use config::{HostName, MatchBudget, OverBudget};
 use http::HeaderMap;
 
 use super::access::Access;
-use super::ambiguity;
-use super::fragment::Fragment;
+use super::fragment::{Fragment, PathRule};
 use super::request::Request;
 use super::table::{Entry, Found, HostTable, HostnameTable, Index};
+use super::{alias, ambiguity};
 
 /// The host that serves a name, and the routes that apply to that name.
 #[derive(Debug)]
@@ -25,8 +25,8 @@ pub struct MatchedHost<'t, F, H> {
 pub enum MatchError {
     /// A lenient backend could interpret the path as one that is protected differently.
     ///
-    /// This concerns `%2F`, `%5C`, `//`, `;`, `%3B`, escaped control characters and case. Otherwise `/x%5Cadmin` could
-    /// reach the handler for `/x/admin` under the policies of `/x`.
+    /// This concerns `%2F`, `%5C`, `//`, `;`, `%3B`, escaped control characters, case and a trailing slash. Otherwise
+    /// `/x%5Cadmin` could reach the handler for `/x/admin` under the policies of `/x`.
     ///
     /// It also concerns a request whose content type would take it past a protected route of the other kind, gRPC or
     /// HTTP.
@@ -37,9 +37,12 @@ pub enum MatchError {
     OverBudget(#[from] OverBudget),
 }
 
-/// A matching entry, and a number that grows with the searches before the one that found it.
+/// A matching entry, and where it was found.
 struct Candidate<'t, F> {
-    depth: usize,
+    /// The position in [`MatchedHost::indexes`].
+    at: usize,
+    /// Whether the entry is for gRPC and the request is not, or the reverse.
+    is_other_kind: bool,
     entry: &'t Entry<F>,
     /// A match with a longer path that lost only because the client chose gRPC or did not.
     passed_over: Option<&'t Entry<F>>,
@@ -55,7 +58,27 @@ impl<F> Copy for Candidate<'_, F> {}
 
 impl<F> Candidate<'_, F> {
     fn order(self, other: Self) -> Ordering {
-        self.depth.cmp(&other.depth).then_with(|| self.entry.order(other.entry))
+        let searches = (self.at, self.is_other_kind).cmp(&(other.at, other.is_other_kind));
+        searches.then_with(|| self.entry.order(other.entry))
+    }
+
+    /// Returns whether `other`, from the index at `at`, may be selected for an alias that it matches.
+    fn may_lose_alias_to(self, at: usize, other: &Entry<F>) -> bool {
+        let ours = self.entry;
+        match (&ours.rule().path, &other.rule().path) {
+            // `/[A-Z]+` matches `/ADMIN` by accident, so later routes count too.
+            (PathRule::Regex(_) | PathRule::Literal(_), _) => return !std::ptr::eq(ours, other),
+            // Prefixes for both `/a` and `/A` show that their owner distinguishes them.
+            (PathRule::Prefix(ours), PathRule::Prefix(theirs)) if ours.eq_ignore_ascii_case(theirs) => return false,
+            _ => {}
+        }
+        if at != self.at {
+            at < self.at
+        } else if other.fragment.is_grpc() == ours.fragment.is_grpc() {
+            other.order(ours).is_lt()
+        } else {
+            may_be_longer(other, ours)
+        }
     }
 }
 
@@ -155,7 +178,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         let as_written = first(written)?;
         if ambiguity::is_plain(written.path()) {
             let Some(selected) = as_written else { return Ok(None) };
-            self.check_case(written, selected, &may_replace)?;
+            self.check_aliases(written, selected, &may_replace)?;
             return Ok(Some(selected.entry.found(written, None)));
         }
         let merged = ambiguity::merged(written.path());
@@ -175,7 +198,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
             }) {
                 return Err(MatchError::Ambiguous);
             }
-            self.check_case(&request, selected, &may_replace)?;
+            self.check_aliases(&request, selected, &may_replace)?;
             let other = if interpretation == written.path() { as_written } else { first(&request)? };
             let Some(other) = other else { continue };
             let conflicts = match other.order(selected) {
@@ -192,45 +215,38 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         Ok(Some(selected.entry.found(written, by_merged)))
     }
 
-    /// Fails if a backend that ignores case, such as Express or ASP.NET, could take the path for that of a route that
-    /// `selected` may not replace.
-    fn check_case(
+    /// Fails if an [alias] of the path belongs to a route that `selected` may not replace.
+    fn check_aliases(
         &self,
         request: &Request<'_>,
         selected: Candidate<'t, F>,
         may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
     ) -> Result<(), MatchError> {
-        if request.lowercased.is_none() && !self.indexes().any(|index| index.may_require_upper_case()) {
+        let rule = selected.entry.rule();
+        let may_differ = alias::has_upper_case_or_slash(request.path())
+            || self.indexes().any(|index| index.may_require_upper_case_or_slash());
+        // An exact route is how the owner says that the backend distinguishes the path from its aliases.
+        if !may_differ || rule.is_exactly(&request.compared) {
             return Ok(());
         }
-        let rule = selected.entry.rule();
-        if let Some(pattern) = rule.pattern()
-            && !rule.ignores_case()
-            && request.encodings().any(|path| pattern.excludes_in_any_case(path, request.budget) != Ok(false))
-        {
-            return Err(MatchError::Ambiguous);
-        }
-        let is_eligible = |at: usize, entry: &Entry<F>| {
-            let precedes = if at != selected.depth / 2 {
-                at < selected.depth / 2
-            } else if entry.fragment.is_grpc() == selected.entry.fragment.is_grpc() {
-                entry.order(selected.entry).is_lt()
-            } else {
-                may_be_longer(entry, selected.entry)
-            };
-            // Routes for both `/a` and `/A` show that their owner distinguishes them.
-            let paths = rule.indexed_path().zip(entry.rule().indexed_path());
-            let is_variant = paths.is_some_and(|(ours, theirs)| ours != theirs && ours.eq_ignore_ascii_case(theirs));
-            // Otherwise one namespace could block the paths of another by claiming them in upper case.
-            let is_own = entry.namespace() == selected.entry.namespace();
-            precedes && is_own && !entry.rule().ignores_case() && !is_variant
+        let is_bypassed = |at: usize, entry: &Entry<F>| {
+            // Otherwise one namespace could block the paths of another by claiming their aliases.
+            entry.namespace() == selected.entry.namespace()
+                && selected.may_lose_alias_to(at, entry)
+                && !may_replace(selected.entry, entry)
+                // If a route matches the path itself, `selected` is an intended exception to it.
+                && !(entry.rule().matches_literal(request) && entry.rule().matches_pattern(request))
         };
-        let mut request = request.with_path(request.path());
-        request.any_case = true;
-        let Some(other) = self.first(&request, is_eligible) else { return Ok(()) };
-        let bypasses = |entry| !may_replace(selected.entry, entry);
-        if bypasses(other.entry) || other.passed_over.is_some_and(bypasses) {
-            return Err(MatchError::Ambiguous);
+        let folded = alias::fold_non_ascii(request.path());
+        for path in [request.path()].into_iter().chain(folded.as_deref()) {
+            let mut aliases = request.with_path(path);
+            aliases.with_aliases = true;
+            let is_excluded = rule.pattern().is_some_and(|pattern| {
+                aliases.encodings().any(|path| pattern.excludes_alias(path, request.budget) != Ok(false))
+            });
+            if is_excluded || self.first(&aliases, is_bypassed).is_some() {
+                return Err(MatchError::Ambiguous);
+            }
         }
         Ok(())
     }
@@ -266,16 +282,21 @@ fn search<'t, F>(
     is_eligible: impl Fn(&Entry<F>) -> bool,
 ) -> Option<Candidate<'t, F>> {
     if !index.has_grpc() {
-        return Some(Candidate { depth: 2 * at, entry: index.first(request, is_eligible)?, passed_over: None });
+        return Some(Candidate {
+            at,
+            is_other_kind: false,
+            entry: index.first(request, is_eligible)?,
+            passed_over: None,
+        });
     }
     let is_grpc = request.is_grpc();
     let first = |grpc| index.first(request, |entry| entry.fragment.is_grpc() == grpc && is_eligible(entry));
     let other = first(!is_grpc);
     let Some(entry) = first(is_grpc) else {
-        return Some(Candidate { depth: 2 * at + 1, entry: other?, passed_over: None });
+        return Some(Candidate { at, is_other_kind: true, entry: other?, passed_over: None });
     };
     let passed_over = other.filter(|other| may_be_longer(other, entry));
-    Some(Candidate { depth: 2 * at, entry, passed_over })
+    Some(Candidate { at, is_other_kind: false, entry, passed_over })
 }
 
 /// Returns whether the path of `one` may be longer than that of `other`. A regex may be as wide as `/` or as narrow as

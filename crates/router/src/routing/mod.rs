@@ -1,6 +1,7 @@
 //! Holds the route tables of a proxy and updates them incrementally.
 
 pub(crate) mod access;
+pub(crate) mod alias;
 pub(crate) mod ambiguity;
 mod domain_map;
 pub(crate) mod fragment;

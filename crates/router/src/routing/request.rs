@@ -8,7 +8,7 @@ use config::{MatchBudget, Pattern};
 use http::header::{CONTENT_TYPE, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-use super::ambiguity::lowercased;
+use super::alias;
 
 /// A request being matched.
 pub(crate) struct Request<'r> {
@@ -19,8 +19,8 @@ pub(crate) struct Request<'r> {
     pub(crate) compared: Cow<'r, str>,
     /// `compared` in lower case, unless they are equal.
     pub(crate) lowercased: Option<String>,
-    /// Whether the path is matched as a case-insensitive backend would.
-    pub(crate) any_case: bool,
+    /// Whether a route also matches if it matches an [alias] of the path.
+    pub(crate) with_aliases: bool,
     /// The [`config::decoded`] form, unless it equals `compared`.
     decoded: OnceCell<Option<Vec<u8>>>,
     headers: &'r HeaderMap,
@@ -41,8 +41,8 @@ impl<'r> Request<'r> {
         Request {
             method,
             path,
-            lowercased: lowercased(&compared),
-            any_case: false,
+            lowercased: alias::lowercased(&compared),
+            with_aliases: false,
             compared,
             decoded: OnceCell::new(),
             headers,

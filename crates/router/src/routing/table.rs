@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use config::{Captures, Domain, HostName, Pattern};
 
+use super::alias;
 use super::ambiguity::{self, offsets};
 use super::fragment::{Fragment, PathRule, Rule};
 use super::request::Request;
@@ -40,9 +41,9 @@ pub(crate) struct Index<F> {
     fragments: usize,
     /// The fragments for gRPC, without those of hostnames.
     grpc_fragments: usize,
-    /// The fragments with a match that may require upper case, without those of hostnames.
-    upper_case_fragments: usize,
-    /// Keyed by the [`config::compared`] form of the path, in lower case.
+    /// The fragments with a match that may require upper case or a trailing slash, without those of hostnames.
+    alias_sensitive_fragments: usize,
+    /// Keyed by the [`config::compared`] form of the path, in lower case and without a trailing slash.
     exact: SharedMap<List<F>>,
     prefix: SharedMap<List<F>>,
     /// The regex matches.
@@ -95,7 +96,7 @@ impl<F> Default for Index<F> {
         Index {
             fragments: 0,
             grpc_fragments: 0,
-            upper_case_fragments: 0,
+            alias_sensitive_fragments: 0,
             exact: SharedMap::default(),
             prefix: SharedMap::default(),
             unindexed: None,
@@ -230,23 +231,25 @@ impl<F> Index<F> {
         self.grpc_fragments > 0
     }
 
-    pub(crate) fn may_require_upper_case(&self) -> bool {
-        self.upper_case_fragments > 0
+    pub(crate) fn may_require_upper_case_or_slash(&self) -> bool {
+        self.alias_sensitive_fragments > 0
     }
 
     /// Returns the first matching entry among those that `is_eligible` accepts.
     ///
     /// Regexes run last and in key order, so a route can spend the budget only of requests that it could take.
     pub(crate) fn first(&self, request: &Request<'_>, is_eligible: impl Fn(&Entry<F>) -> bool) -> Option<&Entry<F>> {
-        let matches_case = |entry: &Entry<F>| {
-            request.any_case || entry.rule().indexed_path().is_none_or(|path| request.compared.starts_with(path))
+        let matches = |entry: &Entry<F>| {
+            let rule = entry.rule();
+            rule.matches_literal(request)
+                && is_eligible(entry)
+                && rule.matches_pattern(request)
+                && rule.matches_conditions(request)
         };
-        let matches =
-            |entry: &Entry<F>| matches_case(entry) && is_eligible(entry) && entry.rule().matches_conditions(request);
         let mut best: Option<&Entry<F>> = None;
         let mut deferred = Vec::new();
         let mut hasher = Hasher::new();
-        let path = request.lowercased.as_deref().unwrap_or(&request.compared);
+        let path = alias::without_trailing_slash(request.lowercased.as_deref().unwrap_or(&request.compared));
         let bytes = path.as_bytes();
         for (at, byte) in bytes.iter().enumerate() {
             // Every `/` but the first ends an element, and with it a prefix.
@@ -260,22 +263,20 @@ impl<F> Index<F> {
         }
         best = first_of(self.prefix.get_hashed(hasher.hash(), path), matches, best, &mut deferred);
         best = first_of(self.exact.get_hashed(hasher.hash(), path), matches, best, &mut deferred);
-        let matches_regex =
-            |entry: &Entry<F>| is_eligible(entry) && entry.rule().matches_regex_path(request) && matches(entry);
         let mut regexes = self.unindexed_before(best);
         if !deferred.is_empty() {
             deferred.retain(|entry| best.is_none_or(|best| entry.order(best).is_lt()));
             deferred.sort_by(|one, other| one.order(other));
             for entry in deferred {
                 let (earlier, later) = regexes.split_at(regexes.partition_point(|other| other.order(entry).is_lt()));
-                let found = earlier.iter().find(|other| matches_regex(other));
+                let found = earlier.iter().find(|other| matches(other));
                 if found.is_some() || matches(entry) {
                     return found.or(Some(entry));
                 }
                 regexes = later;
             }
         }
-        regexes.iter().find(|entry| matches_regex(entry)).or(best)
+        regexes.iter().find(|entry| matches(entry)).or(best)
     }
 
     /// Returns the regex routes that precede `best`.
@@ -295,12 +296,13 @@ impl<F> Index<F> {
         let grpc = |fragments: &[Arc<Fragment<F>>]| {
             fragments.iter().filter(|fragment| fragment.is_grpc() && fragment.hostname() == hostname).count()
         };
-        let upper_case = |fragments: &[Arc<Fragment<F>>]| {
+        let alias_sensitive = |fragments: &[Arc<Fragment<F>>]| {
             let own = fragments.iter().filter(|fragment| fragment.hostname() == hostname);
-            own.filter(|fragment| fragment.rules().iter().any(Rule::may_require_upper_case)).count()
+            own.filter(|fragment| fragment.rules().iter().any(Rule::may_require_upper_case_or_slash)).count()
         };
         let mut index = Index {
-            upper_case_fragments: self.upper_case_fragments + upper_case(added) - upper_case(removed),
+            alias_sensitive_fragments: self.alias_sensitive_fragments + alias_sensitive(added)
+                - alias_sensitive(removed),
             grpc_fragments: self.grpc_fragments + grpc(added) - grpc(removed),
             fragments: self.fragments + added.len() - removed.len(),
             exact: self.exact.clone(),
@@ -348,7 +350,11 @@ enum ListKey {
 
 impl ListKey {
     fn of(rule: &Rule) -> ListKey {
-        let key = |path: &Arc<str>| ambiguity::lowercased(path).map_or_else(|| Arc::clone(path), Arc::from);
+        let key = |path: &Arc<str>| {
+            let lowercased = alias::lowercased(path);
+            let key = alias::without_trailing_slash(lowercased.as_deref().unwrap_or(path));
+            if key == &**path { Arc::clone(path) } else { key.into() }
+        };
         match &rule.path {
             PathRule::Exact(path) => ListKey::Exact(key(path)),
             PathRule::Prefix(path) => ListKey::Prefix(key(path)),

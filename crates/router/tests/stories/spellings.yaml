@@ -244,7 +244,7 @@
     GET x.io/Broken: "400"
     GET x.io/Metrics/x: rest
     GET x.io/ADMINS: rest
-    GET x.io/ADMIN/public: rest
+    GET x.io/ADMIN/public: "400"
     GET x.io/DOCS: rest
 
 - story: Lower case cannot bypass a protected path with upper-case letters
@@ -288,3 +288,87 @@
     GET x.io/A: upper
     GET x.io/shop: rest
     GET x.io/Admin/x: "400"
+
+- story: An open route in another case does not hide a protected one
+  routes:
+    - {name: open, prefix: /Admin, access: []}
+    - {name: admin, prefix: /admin}
+    - {name: orders, regex: '/orders/[A-Z]{2}\d+$'}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/Admin: open
+    GET x.io/ADMIN: "400"
+    GET x.io/orders/ab1: "400"
+
+- story: A trailing slash cannot bypass a protected path
+  routes:
+    - {name: key, exact: /key}
+    - {name: dir, exact: /dir/}
+    - {name: users, exact: /users}
+    - {name: literal, regex: "(?i)/literal$"}
+    - {name: item, regex: '(?i)/items/\d+$'}
+    - {name: admin, regex: "(?i)/admin/.*"}
+    - {name: files, regex: "(?i)/files/(?!secret$)", access: []}
+    - {name: user, prefix: /users, access: []}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/key: key
+    GET x.io/key/: "400"
+    GET x.io/KEY/: "400"
+    GET x.io/key//: "400"
+    GET x.io/key%2F: "400"
+    GET x.io/key/;v: "400"
+    GET x.io/key/a/..: "400"
+    GET x.io/key/a: rest
+    GET x.io/dir/: dir
+    GET x.io/dir: "400"
+    GET x.io/users/: "400"
+    GET x.io/users/a/: user
+    GET x.io/literal/: "400"
+    GET x.io/items/1/: "400"
+    GET x.io/items/: rest
+    GET x.io/admin: "400"
+    GET x.io/files/secret/: "400"
+    GET x.io/files/other/: files
+    GET x.io/: rest
+
+- story: An exact route, or an exception to a wider route, is served with its own checks
+  routes:
+    - {name: dir, exact: /a/}
+    - {name: file, exact: /a, access: []}
+    - {name: user, regex: "(?i)/users/.*"}
+    - {name: users, regex: "(?i)/users$", access: []}
+    - {name: app, regex: "/app/.*", access: []}
+    - {name: rest, prefix: /}
+  requests:
+    GET x.io/a: file
+    GET x.io/a/: dir
+    GET x.io/users: users
+    GET x.io/app/: app
+
+- story: A regex cannot capture an alias of a later route
+  routes:
+    - {name: short, regex: "/[A-Z]+$", access: []}
+    - {name: user, regex: "/users/.*", access: []}
+    - {name: users, exact: /users}
+    - {name: admin, prefix: /admin}
+  requests:
+    GET x.io/ABCDE: short
+    GET x.io/ADMIN: "400"
+    GET x.io/users/a: user
+    GET x.io/users/: "400"
+
+- story: The case of a non-ASCII letter cannot bypass a protected path
+  routes:
+    - {name: upper, prefix: /%C3%9Cber}
+    - {name: lower, exact: /caf%C3%A9}
+    - {name: keys, regex: "(?i)/keys"}
+    - {name: regex, regex: "/é.+"}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/%c3%9cber/a: upper
+    GET x.io/%C3%BCber/a: "400"
+    GET x.io/caf%C3%89: "400"
+    GET x.io/%E2%84%AAey%C5%BF: "400"
+    GET x.io/%C3%89a: "400"
+    GET x.io/%C3%C3%89%C3a%E2%84%F0: rest

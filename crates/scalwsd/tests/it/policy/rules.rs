@@ -77,11 +77,46 @@ async fn another_case_of_a_path_does_not_evade_a_rule_that_denies() {
     let paths = json!([{"prefix": "/private"}, {"exact": "/getKey"}, {"regex": r"\.bak$"}, {"regex": "^/x/[A-Z]"}]);
     let respond = json!({"when": [{"test": {"path": [{"exact": "/Docs"}]}}], "status": 204});
     guarded.set_policy(json!({"rules": [deny(json!({"path": paths}), false), respond]})).await;
-    for (status, paths) in [(400, "/PRIVATE/a /getkey /a.Bak /a.BAK;v"), (200, "/PUBLIC /docs /x/a"), (403, "/x/A")] {
+    for (status, paths) in [(400, "/PRIVATE/a /getkey /a.Bak /a.BAK;v /x/a"), (200, "/PUBLIC /docs"), (403, "/x/A")] {
         for path in paths.split(' ') {
             assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, status, "{path}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_rule_covers_the_aliases_of_a_path_unless_it_only_rejects_a_spelling() {
+    let mut guarded = Guarded::new().await;
+    for (matcher, denied, aliases, served) in [
+        (json!({"exact": "/key"}), "/key", "/key/ /KEY/ /key// /key/;v /key/. /%E2%84%AAey", "/key/a /"),
+        (json!({"exact": "/key/"}), "/key/", "/key /key;v", "/keys"),
+        (json!({"prefix": "/admin/"}), "/admin/a", "/admin /adm%C4%B1n/a", "/admins"),
+        (json!({"prefix": "/%C3%9Cber"}), "/%C3%9Cber", "/%C3%BCber", "/uber"),
+        (json!({"regex": "^/café$"}), "/caf%C3%A9", "/CAF%C3%89/", "/cafe"),
+        (json!({"regex": r"(?i)\.bak$"}), "/a.BAK", "/a.bak/", "/a.bak/b"),
+        (json!({"regex": "admin/"}), "/a/admin/", "/a/admin", "/a/admins"),
+        (json!({"regex": "^/users/[^/]+/$"}), "/users/a/", "/users/a", "/users/a/b"),
+        (json!({"regex": "[A-Z]|^/key$"}), "/A", "/key/", "/a /a/ /"),
+        (json!({"regex": "[^a-z/]"}), "/A", "", "/a /a/"),
+        (json!({"regex": "^/files/.*/$"}), "/files/a/", "/FILES/a/", "/files/a /files/A/b"),
+        (json!({"regex": r"\.php/"}), "/a.php/b", "/a.PHP/b", "/a.php /b/index.php"),
+    ] {
+        guarded.set_policy(json!({"rules": [deny(json!({"path": [matcher]}), false)]})).await;
+        for (status, paths) in [(403, denied), (400, aliases), (200, served)] {
+            for path in paths.split_whitespace() {
+                assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, status, "{matcher} {path}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_rule_that_tests_the_client_covers_aliases_whatever_its_status() {
+    let mut guarded = Guarded::new().await;
+    let when = json!([{"test": {"path": [{"exact": "/key"}]}}, {"test": {"client": ["10.0.0.0/8"]}, "not": true}]);
+    guarded.set_policy(json!({"rules": [{"when": when, "status": 204}]})).await;
+    assert_eq!(guarded.fetch(1, "GET /key", &[]).await.status, 204);
+    assert_eq!(guarded.fetch(1, "GET /Key/", &[]).await.status, 400);
 }
 
 #[tokio::test]

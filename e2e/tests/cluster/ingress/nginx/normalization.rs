@@ -32,7 +32,11 @@ pub(super) fn interpretations(path: &str) -> BTreeSet<String> {
         }
         [lower.replacen("bar", "Bar", 1), lower, path]
     };
-    paths.into_iter().flat_map(cases).collect()
+    let slashes = |path: String| match path.replace("%2F", "/").trim_end_matches('/') {
+        "" => vec![path],
+        trimmed => vec![trimmed.to_owned(), format!("{trimmed}/"), path],
+    };
+    paths.into_iter().flat_map(cases).flat_map(slashes).collect()
 }
 
 /// Whether a class explains a difference: the path, what nginx did, and what we did.
