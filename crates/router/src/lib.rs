@@ -34,7 +34,7 @@ pub use handling::{
 };
 pub use networks::Networks;
 pub use rewrite::{upstream_host, upstream_target};
-pub use routing::access::{Access, AccessRules};
+pub use routing::access::{Access, AccessRules, Destination};
 pub use routing::ambiguity::{merged as merged_path, paths_to_authorize};
 pub use routing::fragment::{Fragment, Unbuilt};
 pub use routing::matched_host::{MatchError, MatchedHost};

@@ -32,7 +32,7 @@ struct Condition {
 
 #[derive(Debug)]
 enum Test {
-    Path { written: Box<[Matcher]>, aliases: Box<[Matcher]> },
+    Path { written: Box<[Matcher]>, lowercased: Box<[Matcher]> },
     Method(Box<[String]>),
     Host(Box<[Matcher]>),
     Header(HeaderName, Box<[Matcher]>),
@@ -56,7 +56,7 @@ impl Rules {
         let mut patterns = PatternCompiler::new(POLICY_PATTERN_BYTES_MAX);
         let compile = |rule: &config::Rule| {
             let conditions = rule.when.iter().map(|condition| Condition::new(condition, &mut patterns));
-            let denies = rule.status >= 400 || rule.when.iter().any(|one| matches!(one.test, RuleTest::Client(_)));
+            let denies = rule.status >= 400 || rule.when.iter().any(identifies_client);
             Ok(Rule { conditions: conditions.collect::<Result<_, String>>()?, denies })
         };
         rules.iter().map(compile).collect::<Result<_, _>>().map(Rules)
@@ -117,58 +117,92 @@ impl Rules {
     }
 }
 
+/// Returns whether a condition tests the client's address, or that it lacks a header value such as a token.
+fn identifies_client(condition: &RuleCondition) -> bool {
+    matches!((&condition.test, condition.not), (RuleTest::Client(_), _) | (RuleTest::Header(..), true))
+}
+
 /// One interpretation of a request path.
 struct Path<'a> {
     /// For exact and prefix matches.
     compared: Cow<'a, str>,
     /// For regexes, unless it equals `compared`.
     decoded: Option<Vec<u8>>,
-    /// `decoded` with its non-ASCII letters in lower case, unless they are equal.
-    folded: Option<Vec<u8>>,
-    alias_key: OnceCell<String>,
+    aliases: OnceCell<Vec<Alias>>,
+}
+
+/// One of the [`alias::forms`] of a path.
+struct Alias {
+    /// For exact and prefix matches.
+    lowercased: String,
+    /// For regexes.
+    decoded: Vec<u8>,
+    adds_slash: bool,
 }
 
 impl Path<'_> {
     fn new(path: &str) -> Path<'_> {
         let compared = config::compared(path);
-        Path {
-            decoded: compared.contains('%').then(|| config::decoded(path)),
-            folded: alias::fold_non_ascii(path).as_deref().map(config::decoded),
-            alias_key: OnceCell::new(),
-            compared,
-        }
+        Path { decoded: compared.contains('%').then(|| config::decoded(path)), aliases: OnceCell::new(), compared }
     }
 
     /// Returns whether all path conditions of a rule hold. `with_aliases` applies to those that are not negated.
     fn satisfies(&self, rule: &Rule, with_aliases: bool, budget: &MatchBudget) -> bool {
-        let decoded = self.decoded.as_deref().unwrap_or(self.compared.as_bytes());
-        let matches = |matcher: &Matcher| match matcher {
-            Matcher::Regex(_) => matcher.matches(decoded, budget),
-            _ => matcher.matches(self.compared.as_bytes(), budget),
-        };
-        let matches_alias = |matcher: &Matcher| match matcher {
-            Matcher::Regex(pattern) => {
-                let mut paths = [decoded].into_iter().chain(self.folded.as_deref());
-                paths.any(|path| pattern.matches_alias(path, budget) == Ok(true))
-            }
-            _ => matcher.matches(self.alias_key.get_or_init(|| alias_key(&self.compared)).as_bytes(), budget),
+        let text = |matcher: &Matcher| match (matcher, &self.decoded) {
+            (Matcher::Regex(_), Some(decoded)) => decoded,
+            _ => self.compared.as_bytes(),
         };
         rule.conditions.iter().all(|condition| match &condition.test {
-            Test::Path { written, aliases } if with_aliases && !condition.not => {
-                // A prefix that ends within a character is not a prefix of the key.
-                let is_prefix = |one: &Matcher| matches!(one, Matcher::Prefix(_)) && matches(one);
-                written.iter().any(is_prefix) || aliases.iter().any(matches_alias)
+            Test::Path { written, lowercased } if with_aliases && !condition.not => {
+                // A prefix that ends within a UTF-8 sequence may match only as written.
+                written.iter().any(|one| matches!(one, Matcher::Prefix(_)) && one.matches(text(one), budget))
+                    || self.aliases(budget).iter().any(|alias| lowercased.iter().any(|one| alias.matches(one, budget)))
             }
-            Test::Path { written, .. } => written.iter().any(matches) != condition.not,
+            Test::Path { written, .. } => written.iter().any(|one| one.matches(text(one), budget)) != condition.not,
             _ => true,
         })
     }
+
+    /// There are none once the budget is spent.
+    fn aliases(&self, budget: &MatchBudget) -> &[Alias] {
+        let alias = |form: String| Alias {
+            decoded: config::decoded(&form),
+            adds_slash: form.ends_with('/') && !self.compared.ends_with('/'),
+            lowercased: form.to_ascii_lowercase(),
+        };
+        self.aliases.get_or_init(|| alias::forms(&self.compared, budget).into_iter().flatten().map(alias).collect())
+    }
 }
 
-/// Returns the form that all aliases of a path share: in lower case, and with a trailing slash.
-fn alias_key(path: &str) -> String {
-    let path = path.strip_suffix('/').unwrap_or(path);
-    [alias::lowercased(path).as_deref().unwrap_or(path), "/"].concat()
+impl Alias {
+    /// Some regexes reject a spelling instead of naming a resource, so their aliases are the very paths that they mean
+    /// to allow. They are recognized by how they treat the made-up name `zqzq`.
+    fn matches(&self, matcher: &Matcher, budget: &MatchBudget) -> bool {
+        let Matcher::Regex(pattern) = matcher else { return matcher.matches(self.lowercased.as_bytes(), budget) };
+        let path = &self.decoded[..];
+        if pattern.is_match_in_any_case(path, budget) != Ok(true) {
+            return false;
+        }
+        let join = |start: &[u8], end: &str| budget.take(start.len() / 8).map(|()| [start, end.as_bytes()].concat());
+        let matches = |start, end| join(start, end).and_then(|text| pattern.is_match(&text, budget)) == Ok(true);
+        let matches_in_any_case =
+            |start, end| join(start, end).and_then(|text| pattern.is_match_in_any_case(&text, budget)) == Ok(true);
+        // Such as `[A-Z]`.
+        let rejects_upper_case =
+            [b"", path].into_iter().any(|start| matches(start, "/ZQZQ") && !matches(start, "/zqzq"));
+        if rejects_upper_case && !matches(path, "") {
+            return false;
+        }
+        let Some(written) = path.strip_suffix(b"/").filter(|_| self.adds_slash) else { return true };
+        let (parent, name) = written.split_at(written.iter().rposition(|byte| *byte == b'/').unwrap_or(0));
+        if matches_in_any_case(parent, "/zqzq/") {
+            // `^/users/[^/]+/` protects a subtree, whereas `/$` rejects directory listings.
+            matches_in_any_case(path, "zqzq")
+        } else {
+            // `\.php/` rejects path info after a file name.
+            !name.contains(&b'.')
+        }
+    }
 }
 
 impl Condition {
@@ -176,7 +210,7 @@ impl Condition {
         let test = match test {
             RuleTest::Path(values) => {
                 let written = matchers(values, patterns, |path| config::compared(path).into_owned())?;
-                Test::Path { aliases: written.iter().map(Matcher::for_aliases).collect(), written }
+                Test::Path { lowercased: written.iter().map(Matcher::lowercased).collect(), written }
             }
             RuleTest::Method(methods) => Test::Method(methods.as_slice().into()),
             RuleTest::Host(values) => Test::Host(matchers(values, patterns, str::to_ascii_lowercase)?),
@@ -245,11 +279,12 @@ impl Matcher {
         }
     }
 
-    /// Returns the matcher for the [`alias_key`] of a path.
-    fn for_aliases(&self) -> Matcher {
+    /// Returns the matcher for a path in lower case.
+    fn lowercased(&self) -> Matcher {
+        let lowercased = |path: &String| alias::lowercased(path).unwrap_or_else(|| path.clone());
         match self {
-            Matcher::Exact(path) => Matcher::Exact(alias_key(path)),
-            Matcher::Prefix(path) => Matcher::Prefix(alias::lowercased(path).unwrap_or_else(|| path.clone())),
+            Matcher::Exact(path) => Matcher::Exact(lowercased(path)),
+            Matcher::Prefix(path) => Matcher::Prefix(lowercased(path)),
             Matcher::Regex(pattern) => Matcher::Regex(pattern.clone()),
         }
     }

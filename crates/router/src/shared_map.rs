@@ -50,7 +50,7 @@ impl Hasher {
         mixed ^ (mixed >> 29)
     }
 
-    fn of(text: &str) -> u64 {
+    pub(crate) fn of(text: &str) -> u64 {
         let mut hasher = Hasher::new();
         text.bytes().for_each(|byte| hasher.push(byte));
         hasher.hash()

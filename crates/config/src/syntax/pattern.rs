@@ -228,14 +228,14 @@ impl Pattern {
         self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search::<false>(text, &mut [], budget))
     }
 
-    /// Like [`Pattern::is_match`], but ignores ASCII case and a trailing slash, unless the regex only tests those.
-    pub fn matches_alias(&self, path: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        Ok(search_aliases(&self.required, path, budget)? && !self.excludes(path, budget)?)
+    /// Like [`Pattern::is_match`], but ignores ASCII case, except that `[^a]` does not match `a`.
+    pub fn is_match_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
+        Ok(self.required.search::<true>(text, &mut [], budget)? && !self.excludes(text, budget)?)
     }
 
-    /// Like [`Pattern::excludes`], but for the paths that [`Pattern::matches_alias`] tries.
-    pub fn excludes_alias(&self, path: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        self.excluded.as_ref().map_or(Ok(false), |excluded| search_aliases(excluded, path, budget))
+    /// Like [`Pattern::excludes`], but ignores case as [`Pattern::is_match_in_any_case`] does.
+    pub fn excludes_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
+        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search::<true>(text, &mut [], budget))
     }
 
     /// Returns the capture groups for a `path` that matches.
@@ -244,34 +244,6 @@ impl Pattern {
         self.required.search::<false>(path.as_ref(), &mut slots, budget)?;
         Ok(Captures(slots.chunks_exact(2).map(|ends| Some(ends[0]? as usize..ends[1]? as usize)).collect()))
     }
-}
-
-/// Searches `path` in any ASCII case, with and without a trailing slash.
-///
-/// Some regexes reject a spelling instead of naming a resource: `[A-Z]`, `/$` or `\.php/`. Their aliases are the very
-/// paths that they mean to allow. They are recognized by also matching a made-up path.
-fn search_aliases(regex: &Automaton, path: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-    let join = |parts: &[&[u8]]| budget.take(path.len() / 64).map(|()| parts.concat());
-    let as_written = |text: &[u8]| regex.search::<false>(text, &mut [], budget);
-    let matches = |text: &[u8]| -> Result<bool, OverBudget> {
-        if !regex.search::<true>(text, &mut [], budget)? {
-            return Ok(false);
-        }
-        let tests_case = as_written(&join(&[text, b"/-A-"])?)? && !as_written(&join(&[text, b"/-a-"])?)?;
-        Ok(!tests_case || as_written(text)?)
-    };
-    if matches(path)? {
-        return Ok(true);
-    }
-    if let Some(trimmed) = path.strip_suffix(b"/") {
-        return Ok(!trimmed.is_empty() && matches(trimmed)?);
-    }
-    if !matches(&join(&[path, b"/"])?)? {
-        return Ok(false);
-    }
-    let (parent, name) = path.split_at(path.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1));
-    let below_another_name = join(&[parent, b"\0", name.get(1..).unwrap_or_default(), b"/-/-/"])?;
-    Ok(!matches(&below_another_name)?)
 }
 
 /// A prefix of every path that a regex matches, at worst `/`. It avoids most regex searches and replaces a regex that
@@ -325,10 +297,9 @@ impl LiteralPrefix {
         self.compare(path, self.any_case)
     }
 
-    /// Like [`LiteralPrefix::admits`], but ignores ASCII case and a trailing slash.
-    pub fn admits_alias(&self, path: &[u8]) -> bool {
-        let [text, trimmed] = [self.text.as_bytes(), path].map(|text| text.strip_suffix(b"/").unwrap_or(text));
-        text.eq_ignore_ascii_case(trimmed) || self.compare(path, true)
+    /// Like [`LiteralPrefix::admits`], but ignores ASCII case.
+    pub fn admits_in_any_case(&self, path: &[u8]) -> bool {
+        self.compare(path, true)
     }
 
     fn compare(&self, path: &[u8], any_case: bool) -> bool {

@@ -3,13 +3,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use config::{Action, LimitKey, PolicyName, RouteAction, ToHttps};
+use config::{LimitKey, PolicyName, RouteAction, ToHttps};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 
 use super::{EarlyResponse, Policy};
 use crate::subrequest::{self, Subrequest};
-use crate::{Access, RequestInfo, cors, redirect};
+use crate::{Access, Destination, RequestInfo, cors, redirect};
 
 /// One check of a route. A number is an index into [`RouteChecks::policies`].
 ///
@@ -67,8 +67,7 @@ impl CheckedRequest<'_> {
 pub struct RouteChecks<P> {
     to_https: Option<ToHttps>,
     tls_only: bool,
-    /// Whether the action forwards or redirects HTTP requests.
-    serves_requests: bool,
+    destination: Option<Destination>,
     /// `None` if one of them is not live.
     policies: Option<Box<[Arc<Policy<P>>]>>,
 }
@@ -79,7 +78,7 @@ impl<P> RouteChecks<P> {
         RouteChecks {
             to_https: route.to_https.clone(),
             tls_only: route.tls_only,
-            serves_requests: !matches!(route.action, Action::Respond(_) | Action::Stream(_)),
+            destination: Destination::of(&route.action),
             policies: route.policies.iter().map(live).collect(),
         }
     }
@@ -231,13 +230,17 @@ impl<P> RouteChecks<P> {
     /// Returns the checks in a form that can be compared with those of another route, or `None` if the route serves no
     /// request.
     pub fn access(&self) -> Option<Access> {
-        if !self.serves_requests || !self.is_live() {
-            return None;
-        }
+        let destination = self.destination.filter(|_| self.is_live())?;
         let rules = self.policies().iter().filter_map(|policy| policy.access_rules().cloned()).collect();
         let cors = self.cors_policy().and_then(|at| self.policies()[at].cors());
         let answers_preflights = cors.is_some_and(|cors| cors.gateway_api);
-        Some(Access { to_https: self.to_https.is_some(), tls_only: self.tls_only, rules, answers_preflights })
+        Some(Access {
+            to_https: self.to_https.is_some(),
+            tls_only: self.tls_only,
+            rules,
+            answers_preflights,
+            destination,
+        })
     }
 }
 

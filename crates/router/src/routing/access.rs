@@ -2,14 +2,24 @@
 
 use std::sync::Arc;
 
-use config::{PolicyBody, PolicyName};
+use config::{Action, PolicyBody, PolicyName, Share};
+
+use crate::shared_map::Hasher;
 
 /// The checks of one policy that can deny a request. Equal values admit the same requests.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct AccessRules {
     body: PolicyBody,
+    /// Of `body`, so that the time for a comparison does not depend on its size.
+    digest: Option<blake3::Hash>,
     /// Set if the policy has limits, because each policy has its own counters.
     counters: Option<PolicyName>,
+}
+
+impl PartialEq for AccessRules {
+    fn eq(&self, other: &AccessRules) -> bool {
+        self.digest.is_some() && self.digest == other.digest && self.counters == other.counters
+    }
 }
 
 impl AccessRules {
@@ -18,13 +28,54 @@ impl AccessRules {
         let body = PolicyBody { cors: None, request_headers: None, response_headers: Vec::new(), ..body.clone() };
         let counters = body.limits.as_ref().map(|_| name.clone());
         let is_open = body == PolicyBody { satisfy: body.satisfy, ..PolicyBody::default() };
-        (!is_open).then(|| Arc::new(AccessRules { body, counters }))
+        if is_open {
+            return None;
+        }
+        let digest = serde_json::to_vec(&body).ok().map(|json| blake3::hash(&json));
+        Some(Arc::new(AccessRules { body, digest, counters }))
     }
 
     /// Returns the policy without the settings that deny nothing.
     pub fn body(&self) -> &PolicyBody {
         &self.body
     }
+}
+
+/// Where a route sends the requests that it admits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Destination {
+    /// Nowhere, because it redirects them.
+    Redirect,
+    /// To one Service, with this hash of its name.
+    Service(u32),
+    /// To any backend.
+    #[default]
+    Any,
+}
+
+impl Destination {
+    /// Returns the destination of an action, or `None` if it neither forwards nor redirects HTTP requests.
+    pub fn of(action: &Action) -> Option<Destination> {
+        match action {
+            Action::Respond(_) | Action::Stream(_) => None,
+            Action::Redirect(_) | Action::RedirectTo { .. } => Some(Destination::Redirect),
+            Action::Forward(forward) => match (&forward.shares[..], &forward.options.canary) {
+                ([Share::Pool { name, .. }], None) => Some(Destination::Service(Hasher::of(&name.service) as u32)),
+                _ => Some(Destination::Any),
+            },
+        }
+    }
+}
+
+/// Why a request could be meant for another route than the selected one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Overlap {
+    /// Its path or content type has several interpretations.
+    Interpretation,
+    /// The other route matches an [alias](super::alias) of its path.
+    Alias,
+    /// The other route is a regex that needs a trailing slash, such as `/api/.*` for `/api`.
+    Parent,
 }
 
 /// What a route requires of a request.
@@ -38,11 +89,25 @@ pub struct Access {
     pub rules: Vec<Arc<AccessRules>>,
     /// Whether the route responds to every CORS preflight itself.
     pub answers_preflights: bool,
+    /// Where the route sends requests.
+    pub destination: Destination,
 }
 
 impl Access {
+    /// Returns whether this route can serve a request for `other` without bypassing a check.
+    pub(crate) fn may_replace(&self, other: &Access, overlap: Overlap) -> bool {
+        let is_unrelated = match (self.destination, other.destination) {
+            // A redirect from `/app` to `/app/` must neither be blocked nor block its target.
+            (Destination::Redirect, _) | (_, Destination::Redirect) => overlap != Overlap::Interpretation,
+            // A frontend may have the page `/products` while an API serves `/products/.*`.
+            (Destination::Service(ours), Destination::Service(theirs)) => overlap == Overlap::Parent && ours != theirs,
+            _ => false,
+        };
+        is_unrelated || self.includes(other)
+    }
+
     /// Returns whether every check of `other` is also one of `self`.
-    pub(crate) fn includes(&self, other: &Access) -> bool {
+    fn includes(&self, other: &Access) -> bool {
         (self.to_https || !other.to_https)
             && (self.tls_only || !other.tls_only)
             && other.rules.iter().all(|rules| self.rules.contains(rules))

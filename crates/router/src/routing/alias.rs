@@ -2,11 +2,31 @@
 //!
 //! Express and ASP.NET ignore case and a trailing slash by default. Paths that differ only in these are aliases.
 
+use config::{MatchBudget, OverBudget};
 use percent_encoding::{percent_decode_str, percent_encode_byte};
+
+/// The steps for converting a non-ASCII character to lower case, which is repeated for each form of a path.
+const CHARACTER_STEPS: usize = 96;
+
+/// Returns the forms of a normalized path that, in any ASCII case, make up all its aliases. The path is one of them.
+pub(crate) fn forms(path: &str, budget: &MatchBudget) -> Result<Vec<String>, OverBudget> {
+    let non_ascii = path.split('%').filter(|rest| rest.starts_with(['C', 'D', 'E', 'F'])).count();
+    budget.take(CHARACTER_STEPS * non_ascii)?;
+    let mut all = Vec::new();
+    for path in [path.to_owned()].into_iter().chain(fold_non_ascii(path)) {
+        match path.strip_suffix('/') {
+            Some("") => {}
+            Some(trimmed) => all.push(trimmed.to_owned()),
+            None => all.push(format!("{path}/")),
+        }
+        all.push(path);
+    }
+    Ok(all)
+}
 
 /// Returns whether a normalized path may have an upper-case letter, or has a trailing slash.
 pub(crate) fn has_upper_case_or_slash(path: &str) -> bool {
-    path.bytes().any(|byte| byte.is_ascii_uppercase()) || without_trailing_slash(path).len() < path.len()
+    path.bytes().any(|byte| byte.is_ascii_uppercase()) || (path.len() > 1 && path.ends_with('/'))
 }
 
 /// Returns a [`config::compared`] path in lower case, including the digits of its escapes, or `None` if it already is.
@@ -19,7 +39,7 @@ pub(crate) fn lowercased(path: &str) -> Option<String> {
 }
 
 /// Returns a normalized path with its non-ASCII letters in lower case, or `None` if that changes nothing.
-pub(crate) fn fold_non_ascii(path: &str) -> Option<String> {
+fn fold_non_ascii(path: &str) -> Option<String> {
     let mut out = String::new();
     let mut copied = 0;
     for (at, _) in path.match_indices('%') {
@@ -59,9 +79,4 @@ fn fold(letter: char) -> char {
     let mut upper = letter.to_uppercase();
     let upper = if upper.len() == 1 { upper.next().unwrap_or(letter) } else { letter };
     upper.to_lowercase().next().unwrap_or(letter)
-}
-
-/// Removes one trailing slash, unless the path is `/`.
-pub(crate) fn without_trailing_slash(path: &str) -> &str {
-    path.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(path)
 }

@@ -302,11 +302,11 @@ impl Rule {
                 .all(|(name, rule)| request.parameter(name).is_some_and(|value| rule.fits(value, request)))
     }
 
-    /// Evaluates the literal text of the path. An exact or prefix rule must have been found in the index, which matches
-    /// all aliases.
+    /// Evaluates the literal text of the path. An exact or prefix rule must have been found in the index, which ignores
+    /// case.
     pub(crate) fn matches_literal(&self, request: &Request<'_>) -> bool {
         let literal = match &self.path {
-            PathRule::Exact(_) | PathRule::Prefix(_) if request.with_aliases => return true,
+            PathRule::Exact(_) | PathRule::Prefix(_) if request.any_case => return true,
             PathRule::Exact(path) => return *request.compared == **path,
             PathRule::Prefix(path) => return request.compared.starts_with(&**path),
             PathRule::Regex(expression) => &expression.1,
@@ -314,16 +314,22 @@ impl Rule {
         };
         request
             .encodings()
-            .any(|path| if request.with_aliases { literal.admits_alias(path) } else { literal.admits(path) })
+            .any(|path| if request.any_case { literal.admits_in_any_case(path) } else { literal.admits(path) })
     }
 
     /// Evaluates the regex of the path, if it has one.
     pub(crate) fn matches_pattern(&self, request: &Request<'_>) -> bool {
         let Some(pattern) = self.pattern() else { return true };
-        if request.with_aliases {
-            return request.encodings().any(|path| pattern.matches_alias(path, request.budget) == Ok(true));
+        if request.any_case {
+            return request.encodings().any(|path| pattern.is_match_in_any_case(path, request.budget) == Ok(true));
         }
         request.encodings().any(|path| request.is_match(pattern, path))
+    }
+
+    /// Returns whether a negative lookahead rules out the path, however it is decoded.
+    pub(crate) fn excludes(&self, request: &Request<'_>) -> bool {
+        let Some(pattern) = self.pattern() else { return false };
+        request.encodings().all(|path| pattern.excludes(path, request.budget) == Ok(true))
     }
 
     /// Returns whether the rule is for exactly this [`compared`] path.
@@ -343,14 +349,27 @@ impl Rule {
         }
     }
 
+    /// Returns whether the path is a case-insensitive regex.
+    pub(crate) fn ignores_case(&self) -> bool {
+        match &self.path {
+            PathRule::Regex(expression) => expression.1.any_case,
+            PathRule::Literal(literal) => literal.any_case,
+            PathRule::Exact(_) | PathRule::Prefix(_) => false,
+        }
+    }
+
     /// Returns whether a path could fail to match only because it is in lower case or has no trailing slash.
     pub(crate) fn may_require_upper_case_or_slash(&self) -> bool {
-        let text: &str = match &self.path {
+        self.pattern().is_some() || alias::has_upper_case_or_slash(self.literal_text())
+    }
+
+    /// Returns the text that every matching path starts with.
+    pub(crate) fn literal_text(&self) -> &str {
+        match &self.path {
             PathRule::Exact(path) | PathRule::Prefix(path) => path,
             PathRule::Literal(literal) => &literal.text,
-            PathRule::Regex(_) => return true,
-        };
-        alias::has_upper_case_or_slash(text)
+            PathRule::Regex(expression) => &expression.1.text,
+        }
     }
 
     /// Returns the path's regex, unless the path is literal text.

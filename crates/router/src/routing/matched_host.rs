@@ -1,16 +1,21 @@
 //! Selects the route of a request within the host that serves its name.
 
+use std::cell::LazyCell;
 use std::cmp::Ordering;
+use std::ptr;
 use std::sync::Arc;
 
 use config::{HostName, MatchBudget, OverBudget};
 use http::HeaderMap;
 
-use super::access::Access;
+use super::access::{Access, Overlap};
 use super::fragment::{Fragment, PathRule};
 use super::request::Request;
 use super::table::{Entry, Found, HostTable, HostnameTable, Index};
 use super::{alias, ambiguity};
+
+/// The steps for comparing the access control of two routes.
+const COMPARISON_STEPS: usize = 64;
 
 /// The host that serves a name, and the routes that apply to that name.
 #[derive(Debug)]
@@ -62,16 +67,23 @@ impl<F> Candidate<'_, F> {
         searches.then_with(|| self.entry.order(other.entry))
     }
 
-    /// Returns whether `other`, from the index at `at`, may be selected for an alias that it matches.
-    fn may_lose_alias_to(self, at: usize, other: &Entry<F>) -> bool {
-        let ours = self.entry;
-        match (&ours.rule().path, &other.rule().path) {
-            // `/[A-Z]+` matches `/ADMIN` by accident, so later routes count too.
-            (PathRule::Regex(_) | PathRule::Literal(_), _) => return !std::ptr::eq(ours, other),
+    /// Returns whether `other`, from the index at `at`, may be selected for an alias of the `request` that selected
+    /// this entry.
+    fn may_lose_alias_to(self, at: usize, other: &Entry<F>, request: &Request<'_>) -> bool {
+        match (&self.entry.rule().path, &other.rule().path) {
             // Prefixes for both `/a` and `/A` show that their owner distinguishes them.
-            (PathRule::Prefix(ours), PathRule::Prefix(theirs)) if ours.eq_ignore_ascii_case(theirs) => return false,
-            _ => {}
+            (PathRule::Prefix(ours), PathRule::Prefix(theirs)) if ours.eq_ignore_ascii_case(theirs) => false,
+            (PathRule::Exact(_) | PathRule::Prefix(_), _) => self.follows(at, other),
+            // `/[A-Z]+` matches `/ADMIN` by accident. It is an intended exception only to routes that match too.
+            _ => {
+                self.follows(at, other)
+                    || !(other.rule().matches_literal(request) && other.rule().matches_pattern(request))
+            }
         }
+    }
+
+    fn follows(self, at: usize, other: &Entry<F>) -> bool {
+        let ours = self.entry;
         if at != self.at {
             at < self.at
         } else if other.fragment.is_grpc() == ours.fragment.is_grpc() {
@@ -114,13 +126,13 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         query: Option<&str>,
         budget: &MatchBudget,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
-        self.select(&Request::new(method, path, headers, query, budget), |_, _| false)
+        self.select(&Request::new(method, path, headers, query, budget), |_, _, _| false)
     }
 
     /// Like [`MatchedHost::route`], but serves an ambiguous path if doing so bypasses nothing.
     ///
     /// `access` takes a fragment and the index of a match. It returns `None` if that route serves no request, for
-    /// example because it is not live. It is called only for ambiguous paths.
+    /// example because it is not live.
     ///
     /// # Errors
     /// Fails if a backend could interpret the path as one that a lookahead excludes, or as that of a route that belongs
@@ -136,9 +148,13 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         access: impl Fn(&Fragment<F>, usize) -> Option<Access>,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
         let access = |entry: &Entry<F>| if entry.rule().built { access(&entry.fragment, entry.claim()) } else { None };
-        self.select(&Request::new(method, path, headers, query, budget), |selected, other| {
+        self.select(&Request::new(method, path, headers, query, budget), |selected, other, overlap| {
+            if budget.take(COMPARISON_STEPS).is_err() {
+                return false;
+            }
             ["", selected.namespace()].contains(&other.namespace())
-                && access(selected).is_none_or(|ours| access(other).is_some_and(|theirs| ours.includes(&theirs)))
+                && access(selected)
+                    .is_none_or(|ours| access(other).is_some_and(|theirs| ours.may_replace(&theirs, overlap)))
         })
     }
 
@@ -156,7 +172,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
     fn select(
         &self,
         written: &Request<'_>,
-        may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
+        may_replace: impl Fn(&Entry<F>, &Entry<F>, Overlap) -> bool,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
         let selected = self.select_unchecked(written, may_replace);
         written.budget.check()?;
@@ -167,10 +183,12 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
     fn select_unchecked(
         &self,
         written: &Request<'_>,
-        may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
+        may_replace: impl Fn(&Entry<F>, &Entry<F>, Overlap) -> bool,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
         let first = |request: &Request<'_>| match self.first(request, |_, _| true) {
-            Some(Candidate { entry, passed_over: Some(other), .. }) if !may_replace(entry, other) => {
+            Some(Candidate { entry, passed_over: Some(other), .. })
+                if !may_replace(entry, other, Overlap::Interpretation) =>
+            {
                 Err(MatchError::Ambiguous)
             }
             first => Ok(first),
@@ -208,7 +226,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
                 // `/admin;.png` by accident.
                 Ordering::Greater => pattern.is_some() || by_merged.is_some(),
             };
-            if conflicts && !may_replace(selected.entry, other.entry) {
+            if conflicts && !may_replace(selected.entry, other.entry, Overlap::Interpretation) {
                 return Err(MatchError::Ambiguous);
             }
         }
@@ -220,35 +238,71 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         &self,
         request: &Request<'_>,
         selected: Candidate<'t, F>,
-        may_replace: impl Fn(&Entry<F>, &Entry<F>) -> bool,
+        may_replace: impl Fn(&Entry<F>, &Entry<F>, Overlap) -> bool,
     ) -> Result<(), MatchError> {
-        let rule = selected.entry.rule();
         let may_differ = alias::has_upper_case_or_slash(request.path())
             || self.indexes().any(|index| index.may_require_upper_case_or_slash());
         // An exact route is how the owner says that the backend distinguishes the path from its aliases.
-        if !may_differ || rule.is_exactly(&request.compared) {
+        if !may_differ || selected.entry.rule().is_exactly(&request.compared) {
             return Ok(());
         }
-        let is_bypassed = |at: usize, entry: &Entry<F>| {
-            // Otherwise one namespace could block the paths of another by claiming their aliases.
-            entry.namespace() == selected.entry.namespace()
-                && selected.may_lose_alias_to(at, entry)
-                && !may_replace(selected.entry, entry)
-                // If a route matches the path itself, `selected` is an intended exception to it.
-                && !(entry.rule().matches_literal(request) && entry.rule().matches_pattern(request))
-        };
-        let folded = alias::fold_non_ascii(request.path());
-        for path in [request.path()].into_iter().chain(folded.as_deref()) {
-            let mut aliases = request.with_path(path);
-            aliases.with_aliases = true;
-            let is_excluded = rule.pattern().is_some_and(|pattern| {
-                aliases.encodings().any(|path| pattern.excludes_alias(path, request.budget) != Ok(false))
-            });
-            if is_excluded || self.first(&aliases, is_bypassed).is_some() {
+        for form in alias::forms(request.path(), request.budget)? {
+            if self.is_protected(&form, request, selected, &may_replace) {
                 return Err(MatchError::Ambiguous);
             }
         }
         Ok(())
+    }
+
+    /// Returns whether `selected` may not serve one of the [`alias::forms`] of a request's path, in some ASCII case.
+    fn is_protected(
+        &self,
+        form: &str,
+        request: &Request<'_>,
+        selected: Candidate<'t, F>,
+        may_replace: impl Fn(&Entry<F>, &Entry<F>, Overlap) -> bool,
+    ) -> bool {
+        let alias = LazyCell::new(|| request.with_path(form));
+        let mut any_case = request.with_path(form);
+        any_case.any_case = true;
+        let adds_slash = form.ends_with('/') && !request.path().ends_with('/');
+        // Otherwise one namespace could block the paths of another by claiming their aliases.
+        let is_own = |entry: &Entry<F>| entry.namespace() == selected.entry.namespace();
+        let alias_route = LazyCell::new(|| self.first(&alias, |_, entry| is_own(entry)));
+        let is_stricter = |entry: &Entry<F>| {
+            let is_parent = adds_slash && entry.rule().indexed_path().is_none();
+            !may_replace(selected.entry, entry, if is_parent { Overlap::Parent } else { Overlap::Alias })
+        };
+
+        if let Some(pattern) = selected.entry.rule().pattern()
+            && any_case.encodings().any(|path| pattern.excludes_in_any_case(path, request.budget) != Ok(false))
+        {
+            // `/(?!api/)` may only make room for the route `/api/.*`.
+            let makes_room =
+                |route: Candidate<'t, F>| !ptr::eq(route.entry, selected.entry) && !is_stricter(route.entry);
+            if !(adds_slash && alias_route.is_some_and(makes_room)) {
+                return true;
+            }
+        }
+
+        let is_written = form == request.path();
+        let is_bypassed = |at: usize, entry: &Entry<F>| {
+            let is_known = ptr::eq(entry, selected.entry) || (is_written && entry.rule().ignores_case());
+            // An open `/users/.*` is an exception to the prefix `/users`, but not for the page `/users` itself.
+            let is_named = !is_written && entry.rule().literal_text().eq_ignore_ascii_case(form);
+            !is_known
+                && is_own(entry)
+                && is_stricter(entry)
+                && (is_named || selected.may_lose_alias_to(at, entry, request))
+                // `/(?!health$)` leaves `/health` open on purpose.
+                && !entry.rule().excludes(request)
+        };
+        let is_reachable = |at: usize, entry: &Entry<F>| {
+            alias_route.is_none_or(|route| ptr::eq(route.entry, entry) || route.may_lose_alias_to(at, entry, &alias))
+        };
+        // The first search skips the regexes of open routes, and usually finds nothing.
+        self.first(&any_case, is_bypassed).is_some()
+            && self.first(&any_case, |at, entry| is_bypassed(at, entry) && is_reachable(at, entry)).is_some()
     }
 
     /// Returns the indexes of the hostnames, the most specific first, and then that of the host.

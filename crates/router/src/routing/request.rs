@@ -19,8 +19,8 @@ pub(crate) struct Request<'r> {
     pub(crate) compared: Cow<'r, str>,
     /// `compared` in lower case, unless they are equal.
     pub(crate) lowercased: Option<String>,
-    /// Whether a route also matches if it matches an [alias] of the path.
-    pub(crate) with_aliases: bool,
+    /// Whether the path is matched as a case-insensitive backend would.
+    pub(crate) any_case: bool,
     /// The [`config::decoded`] form, unless it equals `compared`.
     decoded: OnceCell<Option<Vec<u8>>>,
     headers: &'r HeaderMap,
@@ -42,7 +42,7 @@ impl<'r> Request<'r> {
             method,
             path,
             lowercased: alias::lowercased(&compared),
-            with_aliases: false,
+            any_case: false,
             compared,
             decoded: OnceCell::new(),
             headers,

@@ -43,7 +43,7 @@ pub(crate) struct Index<F> {
     grpc_fragments: usize,
     /// The fragments with a match that may require upper case or a trailing slash, without those of hostnames.
     alias_sensitive_fragments: usize,
-    /// Keyed by the [`config::compared`] form of the path, in lower case and without a trailing slash.
+    /// Keyed by the [`config::compared`] form of the path, in lower case.
     exact: SharedMap<List<F>>,
     prefix: SharedMap<List<F>>,
     /// The regex matches.
@@ -249,7 +249,7 @@ impl<F> Index<F> {
         let mut best: Option<&Entry<F>> = None;
         let mut deferred = Vec::new();
         let mut hasher = Hasher::new();
-        let path = alias::without_trailing_slash(request.lowercased.as_deref().unwrap_or(&request.compared));
+        let path = request.lowercased.as_deref().unwrap_or(&request.compared);
         let bytes = path.as_bytes();
         for (at, byte) in bytes.iter().enumerate() {
             // Every `/` but the first ends an element, and with it a prefix.
@@ -350,11 +350,7 @@ enum ListKey {
 
 impl ListKey {
     fn of(rule: &Rule) -> ListKey {
-        let key = |path: &Arc<str>| {
-            let lowercased = alias::lowercased(path);
-            let key = alias::without_trailing_slash(lowercased.as_deref().unwrap_or(path));
-            if key == &**path { Arc::clone(path) } else { key.into() }
-        };
+        let key = |path: &Arc<str>| alias::lowercased(path).map_or_else(|| Arc::clone(path), Arc::from);
         match &rule.path {
             PathRule::Exact(path) => ListKey::Exact(key(path)),
             PathRule::Prefix(path) => ListKey::Prefix(key(path)),

@@ -33,6 +33,10 @@ fn costly_routes(rank: u32) -> [Match; 4] {
 
 /// Returns the namespace of the route for a long request below `/a`, and the steps that finding it took.
 fn find(routes: Vec<Match>) -> (Result<Option<String>, MatchError>, usize) {
+    find_path(routes, &format!("/a/{}", "a".repeat(6_000)))
+}
+
+fn find_path(routes: Vec<Match>, path: &str) -> (Result<Option<String>, MatchError>, usize) {
     let router: Router<String, ()> = Router::default().update(routes.into_iter().map(|one| {
         let namespace = one.key.tie.0.clone();
         let source = ObjectRef { kind: "HTTPRoute".into(), namespace: namespace.as_str().into(), name: "r".into() };
@@ -53,7 +57,7 @@ fn find(routes: Vec<Match>) -> (Result<Option<String>, MatchError>, usize) {
     let headers = HeaderMap::from_iter([("x".parse().expect("a name"), long.parse().expect("a value"))]);
     let host = router.find_host(ListenerName::tcp(80), "a.io").expect("the host");
     let budget = MatchBudget::default();
-    let found = host.route("GET", &format!("/a/{long}"), &headers, Some(&format!("q={long}")), &budget);
+    let found = host.route("GET", path, &headers, Some(&format!("q={long}")), &budget);
     (found.map(|found| found.map(|found| found.fragment.payload().clone())), budget.used())
 }
 
@@ -78,4 +82,13 @@ fn a_route_spends_nothing_on_a_request_that_a_preceding_route_takes() {
             assert_eq!(find(vec![costly.clone(), open.clone()]), alone, "{costly:?}");
         }
     }
+}
+
+#[test]
+fn non_ascii_letters_take_steps_in_every_interpretation() {
+    let routes = || vec![route("open", 1, prefix("/"))];
+    let letters = "%C3%89".repeat(640);
+    assert_eq!(find_path(routes(), &format!("/{letters}/{letters}")).0, Ok(Some("open".to_owned())));
+    let ambiguous = format!("/a;b/c%2Fd//e%5Cf%3Bg/h%09{letters}");
+    assert_eq!(find_path(routes(), &ambiguous).0, Err(MatchError::OverBudget(OverBudget)));
 }

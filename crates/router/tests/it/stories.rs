@@ -72,6 +72,9 @@ impl Route {
                     "https" => access.to_https = true,
                     "tls" => access.tls_only = true,
                     "refused" => return None,
+                    "redirect" => access.destination = router::Destination::Redirect,
+                    "service1" => access.destination = router::Destination::Service(1),
+                    "service2" => access.destination = router::Destination::Service(2),
                     _ => panic!("route {}: unknown check {word}", self.name),
                 },
             }

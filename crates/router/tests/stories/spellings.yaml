@@ -372,3 +372,53 @@
     GET x.io/%E2%84%AAey%C5%BF: "400"
     GET x.io/%C3%89a: "400"
     GET x.io/%C3%C3%89%C3a%E2%84%F0: rest
+
+- story: A protected regex covers its parent path unless another Service serves that
+  routes:
+    - {name: dir, exact: /dir/, access: [tls, service2]}
+    - {name: key, regex: /key$, access: [tls, service2]}
+    - {name: api, regex: /products/.*, access: [tls, service2]}
+    - {name: tenant, regex: "/tenants/[^/]+/.*", access: [tls, service1]}
+    - {name: rest, regex: "/(?!products/|hidden/)", access: [service1]}
+  requests:
+    GET x.io/products: rest
+    GET x.io/PRODUCTS/a: "400"
+    GET x.io/dir: "400"
+    GET x.io/key/: "400"
+    GET x.io/tenants/a: "400"
+    GET x.io/hidden: "400"
+
+- story: A redirect to an alias is not blocked, and does not block its target
+  routes:
+    - {name: to-docs, exact: /docs, access: [tls, redirect]}
+    - {name: app, regex: /app/.*}
+    - {name: to-app, prefix: /app, access: [redirect]}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/app: to-app
+    GET x.io/docs/: rest
+
+- story: A protected route that an open one outranks for the alias too blocks nothing
+  routes:
+    - {name: open, regex: "/app(?:/|$)", access: []}
+    - {name: hidden, regex: /app/.*}
+  requests:
+    GET x.io/app: open
+
+- story: A path that a lookahead leaves open is served
+  routes:
+    - {name: guard, regex: "(?i)/(?!health$)"}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/health: rest
+
+- story: An open regex below a protected prefix does not open the prefix itself
+  routes:
+    - {name: user, regex: /users/.*, access: []}
+    - {name: read, regex: "/items(?:/|$)", access: []}
+    - {name: users, prefix: /users}
+    - {name: items, prefix: /items}
+  requests:
+    GET x.io/users/: "400"
+    GET x.io/users/a/: user
+    GET x.io/items/: read

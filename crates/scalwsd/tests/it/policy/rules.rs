@@ -95,7 +95,10 @@ async fn a_rule_covers_the_aliases_of_a_path_unless_it_only_rejects_a_spelling()
         (json!({"regex": "^/café$"}), "/caf%C3%A9", "/CAF%C3%89/", "/cafe"),
         (json!({"regex": r"(?i)\.bak$"}), "/a.BAK", "/a.bak/", "/a.bak/b"),
         (json!({"regex": "admin/"}), "/a/admin/", "/a/admin", "/a/admins"),
-        (json!({"regex": "^/users/[^/]+/$"}), "/users/a/", "/users/a", "/users/a/b"),
+        (json!({"regex": "^/users/[^/]+/"}), "/users/a/", "/users/a /USERS/a.b", "/users"),
+        (json!({"regex": "^/admin/|/$"}), "/a/", "/admin /ADMIN", "/a"),
+        (json!({"regex": "^/[A-Z]{2}"}), "/AB", "", "/about"),
+        (json!({"regex": r"^/[\w/-]+/$"}), "/about/", "", "/about"),
         (json!({"regex": "[A-Z]|^/key$"}), "/A", "/key/", "/a /a/ /"),
         (json!({"regex": "[^a-z/]"}), "/A", "", "/a /a/"),
         (json!({"regex": "^/files/.*/$"}), "/files/a/", "/FILES/a/", "/files/a /files/A/b"),
@@ -113,10 +116,12 @@ async fn a_rule_covers_the_aliases_of_a_path_unless_it_only_rejects_a_spelling()
 #[tokio::test]
 async fn a_rule_that_tests_the_client_covers_aliases_whatever_its_status() {
     let mut guarded = Guarded::new().await;
-    let when = json!([{"test": {"path": [{"exact": "/key"}]}}, {"test": {"client": ["10.0.0.0/8"]}, "not": true}]);
-    guarded.set_policy(json!({"rules": [{"when": when, "status": 204}]})).await;
-    assert_eq!(guarded.fetch(1, "GET /key", &[]).await.status, 204);
-    assert_eq!(guarded.fetch(1, "GET /Key/", &[]).await.status, 400);
+    for test in [json!({"client": ["10.0.0.0/8"]}), json!({"header": ["x-token", [{"exact": "a"}]]})] {
+        let when = json!([{"test": {"path": [{"exact": "/key"}]}}, {"test": test, "not": true}]);
+        guarded.set_policy(json!({"rules": [{"when": when, "status": 204}]})).await;
+        assert_eq!(guarded.fetch(1, "GET /key", &[]).await.status, 204);
+        assert_eq!(guarded.fetch(1, "GET /Key/", &[]).await.status, 400);
+    }
 }
 
 #[tokio::test]

@@ -182,7 +182,7 @@ impl Proxy {
         let access = |fragment: &Fragment<Routes>, claim: usize| {
             let route = &fragment.payload().actions.as_ref()?[claim];
             let is_live = route.policies.iter().all(|name| self.policies.contains_key(name));
-            if !is_live || matches!(route.action, Action::Respond(_)) {
+            if !is_live {
                 return None;
             }
             let rules = route.policies.iter().filter_map(|name| AccessRules::of(name, self.policies.get(name)?));
@@ -190,6 +190,7 @@ impl Proxy {
                 to_https: route.to_https.is_some(),
                 tls_only: route.tls_only,
                 rules: rules.collect(),
+                destination: router::Destination::of(&route.action)?,
                 ..Access::default()
             })
         };
