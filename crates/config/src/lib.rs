@@ -69,7 +69,7 @@ pub use standalone::{
     StandaloneFile,
 };
 pub use syntax::address;
-pub use syntax::automaton::{MatchBudget, OverBudget};
+pub use syntax::automaton::{Case, MatchBudget, OverBudget};
 pub use syntax::domain::{Domain, DomainError};
 pub use syntax::network::Network;
 pub use syntax::path::{

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use config::limits::POLICY_PATTERN_BYTES_MAX;
-use config::{Anchoring, MatchBudget, Pattern, PatternCompiler, RuleCondition, RuleTest, TextMatch};
+use config::{Anchoring, Case, MatchBudget, Pattern, PatternCompiler, RuleCondition, RuleTest, TextMatch};
 use http::HeaderName;
 use http::header::{COOKIE, HOST};
 
@@ -22,6 +22,7 @@ struct Rule {
     /// Whether the rule is access control, and so covers the [aliases](alias) of its paths. A redirect from `/A` to `/a`
     /// must not block its own target.
     denies: bool,
+    identifies_client: bool,
 }
 
 #[derive(Debug)]
@@ -56,8 +57,9 @@ impl Rules {
         let mut patterns = PatternCompiler::new(POLICY_PATTERN_BYTES_MAX);
         let compile = |rule: &config::Rule| {
             let conditions = rule.when.iter().map(|condition| Condition::new(condition, &mut patterns));
-            let denies = rule.status >= 400 || rule.when.iter().any(identifies_client);
-            Ok(Rule { conditions: conditions.collect::<Result<_, String>>()?, denies })
+            let identifies_client = rule.when.iter().any(identifies_client);
+            let denies = rule.status >= 400 || identifies_client;
+            Ok(Rule { conditions: conditions.collect::<Result<_, String>>()?, denies, identifies_client })
         };
         rules.iter().map(compile).collect::<Result<_, _>>().map(Rules)
     }
@@ -156,7 +158,10 @@ impl Path<'_> {
             Test::Path { written, lowercased } if with_aliases && !condition.not => {
                 // A prefix that ends within a UTF-8 sequence may match only as written.
                 written.iter().any(|one| matches!(one, Matcher::Prefix(_)) && one.matches(text(one), budget))
-                    || self.aliases(budget).iter().any(|alias| lowercased.iter().any(|one| alias.matches(one, budget)))
+                    || self
+                        .aliases(budget)
+                        .iter()
+                        .any(|alias| lowercased.iter().any(|one| alias.matches(one, rule, budget)))
             }
             Test::Path { written, .. } => written.iter().any(|one| one.matches(text(one), budget)) != condition.not,
             _ => true,
@@ -175,33 +180,18 @@ impl Path<'_> {
 }
 
 impl Alias {
-    /// Some regexes reject a spelling instead of naming a resource, so their aliases are the very paths that they mean
-    /// to allow. They are recognized by how they treat the made-up name `zqzq`.
-    fn matches(&self, matcher: &Matcher, budget: &MatchBudget) -> bool {
+    /// A regex that applies to all clients may reject a spelling instead of naming a resource, as `[A-Z]`, `/$` and
+    /// `\.php/` do. The other spelling is then the one that it means to allow.
+    fn matches(&self, matcher: &Matcher, rule: &Rule, budget: &MatchBudget) -> bool {
         let Matcher::Regex(pattern) = matcher else { return matcher.matches(self.lowercased.as_bytes(), budget) };
         let path = &self.decoded[..];
-        if pattern.is_match_in_any_case(path, budget) != Ok(true) {
-            return false;
+        if rule.identifies_client {
+            return pattern.is_match_in(Case::Ignored, path, budget) == Ok(true);
         }
-        let join = |start: &[u8], end: &str| budget.take(start.len() / 8).map(|()| [start, end.as_bytes()].concat());
-        let matches = |start, end| join(start, end).and_then(|text| pattern.is_match(&text, budget)) == Ok(true);
-        let matches_in_any_case =
-            |start, end| join(start, end).and_then(|text| pattern.is_match_in_any_case(&text, budget)) == Ok(true);
-        // Such as `[A-Z]`.
-        let rejects_upper_case =
-            [b"", path].into_iter().any(|start| matches(start, "/ZQZQ") && !matches(start, "/zqzq"));
-        if rejects_upper_case && !matches(path, "") {
-            return false;
-        }
-        let Some(written) = path.strip_suffix(b"/").filter(|_| self.adds_slash) else { return true };
-        let (parent, name) = written.split_at(written.iter().rposition(|byte| *byte == b'/').unwrap_or(0));
-        if matches_in_any_case(parent, "/zqzq/") {
-            // `^/users/[^/]+/` protects a subtree, whereas `/$` rejects directory listings.
-            matches_in_any_case(path, "zqzq")
-        } else {
-            // `\.php/` rejects path info after a file name.
-            !name.contains(&b'.')
-        }
+        let matches = |text: &[u8]| pattern.is_match_in(Case::IgnoredExceptRanges, text, budget) == Ok(true);
+        let matches_child = |name: &[u8]| budget.take(path.len() / 8).is_ok() && matches(&[path, name].concat());
+        let rejects_slash = || path.ends_with(b".php/") || (matches_child(b"a/a/") && !matches_child(b"a/a"));
+        matches(path) && !(self.adds_slash && rejects_slash())
     }
 }
 

@@ -58,6 +58,17 @@ impl MatchBudget {
     }
 }
 
+/// How a search treats the case of ASCII letters. `[^a]` never matches `a`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Case {
+    /// As the regex says.
+    Sensitive,
+    /// Case is ignored, but a range such as `[A-Z]` matches only upper case.
+    IgnoredExceptRanges,
+    /// Case is ignored.
+    Ignored,
+}
+
 /// The steps that a running search has left.
 struct Steps(isize);
 
@@ -142,23 +153,29 @@ impl Automaton {
         self.nfa.group_info().slot_len()
     }
 
-    /// Returns whether the regex matches, and fills `slots` with the offsets of the leftmost-first match. With
-    /// `ANY_CASE`, letters also take the transitions of [`next_in_other_case`]. Those are not recorded as
-    /// visited, so only the budget limits such a search.
-    pub(super) fn search<const ANY_CASE: bool>(
+    /// Returns whether the regex matches, and fills `slots` with the offsets of the leftmost-first match.
+    ///
+    /// The transitions of [`next_in_other_case`] are not recorded as visited, so only the budget limits a search that
+    /// ignores case.
+    pub(super) fn search(
         &self,
+        case: Case,
         text: &[u8],
         slots: &mut [Option<u32>],
         budget: &MatchBudget,
     ) -> Result<bool, OverBudget> {
         let mut steps = Steps(budget.0.load(Ordering::Relaxed));
-        let result = self.backtrack::<ANY_CASE>(text, slots, &mut steps);
+        let result = match case {
+            Case::Sensitive => self.backtrack::<false>(case, text, slots, &mut steps),
+            _ => self.backtrack::<true>(case, text, slots, &mut steps),
+        };
         budget.0.store(steps.0, Ordering::Relaxed);
         result
     }
 
     fn backtrack<const ANY_CASE: bool>(
         &self,
+        case: Case,
         text: &[u8],
         slots: &mut [Option<u32>],
         steps: &mut Steps,
@@ -177,7 +194,8 @@ impl Automaton {
                 continue;
             };
             steps.take(1)?;
-            if ANY_CASE && let Some(next) = text.get(at).and_then(|byte| next_in_other_case(self.nfa.state(id), *byte))
+            if ANY_CASE
+                && let Some(next) = text.get(at).and_then(|byte| next_in_other_case(self.nfa.state(id), *byte, case))
             {
                 steps.take(2)?;
                 stack.push(Frame::Try(next, at + 1));
@@ -305,7 +323,7 @@ fn other_case(byte: u8) -> u8 {
 }
 
 /// Returns the state that only the other case of `byte` leads to.
-fn next_in_other_case(state: &State, byte: u8) -> Option<StateID> {
+fn next_in_other_case(state: &State, byte: u8, case: Case) -> Option<StateID> {
     let transitions: &[Transition] = match state {
         State::ByteRange { trans } => std::slice::from_ref(trans),
         State::Sparse(sparse) => &sparse.transitions,
@@ -314,8 +332,8 @@ fn next_in_other_case(state: &State, byte: u8) -> Option<StateID> {
     let find = |byte| transitions.iter().find(|one| one.matches_byte(byte));
     let other = find(other_case(byte))?;
     // `[^a]` is written to exclude `a`, although it matches `A`.
-    let is_negated = other.start != other.end && transitions.last().is_some_and(|last| !last.end.is_ascii());
-    if byte.is_ascii_lowercase() && is_negated {
+    let is_negated = transitions.last().is_some_and(|last| !last.end.is_ascii());
+    if byte.is_ascii_lowercase() && other.start != other.end && (is_negated || case == Case::IgnoredExceptRanges) {
         return None;
     }
     find(byte).is_none_or(|own| own.next != other.next).then_some(other.next)

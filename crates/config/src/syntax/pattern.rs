@@ -10,7 +10,7 @@ use regex_syntax::ast::parse::ParserBuilder;
 use regex_syntax::hir::translate::TranslatorBuilder;
 use regex_syntax::hir::{Hir, HirKind, Look, Repetition};
 
-use super::automaton::{Automaton, MatchBudget, OverBudget};
+use super::automaton::{Automaton, Case, MatchBudget, OverBudget};
 use super::lookahead::{self, Split};
 use super::regex_cost;
 use crate::limits::{MATCH_TEXT_BYTES_MAX, PATTERN_BYTES_MAX};
@@ -220,28 +220,28 @@ impl Pattern {
 
     /// Returns whether the regex matches `text`.
     pub fn is_match(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        Ok(self.required.search::<false>(text, &mut [], budget)? && !self.excludes(text, budget)?)
+        self.is_match_in(Case::Sensitive, text, budget)
     }
 
     /// Returns whether a negative lookahead rules out `text`.
     pub fn excludes(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search::<false>(text, &mut [], budget))
+        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search(Case::Sensitive, text, &mut [], budget))
     }
 
-    /// Like [`Pattern::is_match`], but ignores ASCII case, except that `[^a]` does not match `a`.
-    pub fn is_match_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        Ok(self.required.search::<true>(text, &mut [], budget)? && !self.excludes(text, budget)?)
+    /// Like [`Pattern::is_match`], but may ignore case outside the lookaheads.
+    pub fn is_match_in(&self, case: Case, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
+        Ok(self.required.search(case, text, &mut [], budget)? && !self.excludes(text, budget)?)
     }
 
-    /// Like [`Pattern::excludes`], but ignores case as [`Pattern::is_match_in_any_case`] does.
+    /// Like [`Pattern::excludes`], but ignores ASCII case.
     pub fn excludes_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search::<true>(text, &mut [], budget))
+        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search(Case::Ignored, text, &mut [], budget))
     }
 
     /// Returns the capture groups for a `path` that matches.
     pub fn captures(&self, path: impl AsRef<[u8]>, budget: &MatchBudget) -> Result<Captures, OverBudget> {
         let mut slots = vec![None; self.required.slots()];
-        self.required.search::<false>(path.as_ref(), &mut slots, budget)?;
+        self.required.search(Case::Sensitive, path.as_ref(), &mut slots, budget)?;
         Ok(Captures(slots.chunks_exact(2).map(|ends| Some(ends[0]? as usize..ends[1]? as usize)).collect()))
     }
 }

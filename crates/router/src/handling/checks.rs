@@ -230,7 +230,10 @@ impl<P> RouteChecks<P> {
     /// Returns the checks in a form that can be compared with those of another route, or `None` if the route serves no
     /// request.
     pub fn access(&self) -> Option<Access> {
-        let destination = self.destination.filter(|_| self.is_live())?;
+        if !self.is_live() {
+            return None;
+        }
+        let destination = self.destination?;
         let rules = self.policies().iter().filter_map(|policy| policy.access_rules().cloned()).collect();
         let cors = self.cors_policy().and_then(|at| self.policies()[at].cors());
         let answers_preflights = cors.is_some_and(|cors| cors.gateway_api);

@@ -46,8 +46,8 @@ impl AccessRules {
 pub enum Destination {
     /// Nowhere, because it redirects them.
     Redirect,
-    /// To one Service, with this hash of its name.
-    Service(u32),
+    /// To a few Services, with these hashes of their names. A collision only makes a check stricter.
+    Services([u16; 4]),
     /// To any backend.
     #[default]
     Any,
@@ -59,10 +59,14 @@ impl Destination {
         match action {
             Action::Respond(_) | Action::Stream(_) => None,
             Action::Redirect(_) | Action::RedirectTo { .. } => Some(Destination::Redirect),
-            Action::Forward(forward) => match (&forward.shares[..], &forward.options.canary) {
-                ([Share::Pool { name, .. }], None) => Some(Destination::Service(Hasher::of(&name.service) as u32)),
-                _ => Some(Destination::Any),
-            },
+            Action::Forward(forward) => {
+                let canary = forward.options.canary.iter().map(|canary| &canary.pool);
+                let pools = forward.shares.iter().filter_map(Share::pool).chain(canary);
+                let mut hashes = pools.map(|pool| Hasher::of(&pool.service) as u16).peekable();
+                let Some(&first) = hashes.peek() else { return Some(Destination::Any) };
+                let services = std::array::from_fn(|_| hashes.next().unwrap_or(first));
+                Some(if hashes.next().is_none() { Destination::Services(services) } else { Destination::Any })
+            }
         }
     }
 }
@@ -94,16 +98,19 @@ pub struct Access {
 }
 
 impl Access {
-    /// Returns whether this route can serve a request for `other` without bypassing a check.
-    pub(crate) fn may_replace(&self, other: &Access, overlap: Overlap) -> bool {
-        let is_unrelated = match (self.destination, other.destination) {
+    /// Returns whether this route can serve a request for `other` without bypassing a check. `other` is `None` if it
+    /// serves no request.
+    pub(crate) fn may_replace(&self, other: Option<&Access>, overlap: Overlap) -> bool {
+        let is_unrelated = match (self.destination, other.map_or(Destination::Any, |other| other.destination)) {
             // A redirect from `/app` to `/app/` must neither be blocked nor block its target.
             (Destination::Redirect, _) | (_, Destination::Redirect) => overlap != Overlap::Interpretation,
             // A frontend may have the page `/products` while an API serves `/products/.*`.
-            (Destination::Service(ours), Destination::Service(theirs)) => overlap == Overlap::Parent && ours != theirs,
+            (Destination::Services(ours), Destination::Services(theirs)) => {
+                overlap == Overlap::Parent && !ours.iter().any(|one| theirs.contains(one))
+            }
             _ => false,
         };
-        is_unrelated || self.includes(other)
+        is_unrelated || other.is_some_and(|other| self.includes(other))
     }
 
     /// Returns whether every check of `other` is also one of `self`.
@@ -121,6 +128,25 @@ mod tests {
     fn rules(yaml: &str) -> Option<Arc<AccessRules>> {
         let name = PolicyName { namespace: "t".into(), name: "p".into(), variant: String::new() };
         AccessRules::of(&name, &serde_saphyr::from_str(yaml).unwrap())
+    }
+
+    #[test]
+    fn a_parent_path_is_served_only_if_the_routes_share_no_service() {
+        let access = |services: &str, tls_only| {
+            let share = |name| serde_json::json!({"pool": {"name": format!("t/{name}/80/"), "weight": 1}});
+            let action = serde_json::json!({"forward": {"shares": Vec::from_iter(services.chars().map(share))}});
+            let destination = Destination::of(&serde_json::from_value(action).unwrap()).unwrap();
+            Access { tls_only, destination, ..Access::default() }
+        };
+        for (ours, theirs, is_served) in
+            [("ab", "cd", true), ("ab", "cb", false), ("abcde", "e", false), ("a", "", false)]
+        {
+            assert_eq!(
+                access(ours, false).may_replace(Some(&access(theirs, true)), Overlap::Parent),
+                is_served,
+                "{ours} {theirs}"
+            );
+        }
     }
 
     #[test]

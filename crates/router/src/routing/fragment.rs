@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use config::limits::FRAGMENT_PATTERN_BYTES_MAX;
 use config::{
-    Anchoring, Claims, Domain, FragmentName, HeaderMatch, ListenerName, LiteralPrefix, Match, Name, OrderParts,
+    Anchoring, Case, Claims, Domain, FragmentName, HeaderMatch, ListenerName, LiteralPrefix, Match, Name, OrderParts,
     PathMatch, Pattern, PatternCompiler, QueryMatch, Rest, ValueMatch, compared,
 };
 use http::HeaderName;
@@ -321,7 +321,9 @@ impl Rule {
     pub(crate) fn matches_pattern(&self, request: &Request<'_>) -> bool {
         let Some(pattern) = self.pattern() else { return true };
         if request.any_case {
-            return request.encodings().any(|path| pattern.is_match_in_any_case(path, request.budget) == Ok(true));
+            return request
+                .encodings()
+                .any(|path| pattern.is_match_in(Case::Ignored, path, request.budget) == Ok(true));
         }
         request.encodings().any(|path| request.is_match(pattern, path))
     }

@@ -153,8 +153,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
                 return false;
             }
             ["", selected.namespace()].contains(&other.namespace())
-                && access(selected)
-                    .is_none_or(|ours| access(other).is_some_and(|theirs| ours.may_replace(&theirs, overlap)))
+                && access(selected).is_none_or(|ours| ours.may_replace(access(other).as_ref(), overlap))
         })
     }
 
@@ -266,6 +265,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         let mut any_case = request.with_path(form);
         any_case.any_case = true;
         let adds_slash = form.ends_with('/') && !request.path().ends_with('/');
+        let removes_slash = !form.ends_with('/') && request.path().ends_with('/');
         // Otherwise one namespace could block the paths of another by claiming their aliases.
         let is_own = |entry: &Entry<F>| entry.namespace() == selected.entry.namespace();
         let alias_route = LazyCell::new(|| self.first(&alias, |_, entry| is_own(entry)));
@@ -289,7 +289,8 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         let is_bypassed = |at: usize, entry: &Entry<F>| {
             let is_known = ptr::eq(entry, selected.entry) || (is_written && entry.rule().ignores_case());
             // An open `/users/.*` is an exception to the prefix `/users`, but not for the page `/users` itself.
-            let is_named = !is_written && entry.rule().literal_text().eq_ignore_ascii_case(form);
+            let [ours, theirs] = [selected.entry, entry].map(|it| it.rule().literal_text().trim_end_matches('/'));
+            let is_named = removes_slash && !ours.is_empty() && ours.eq_ignore_ascii_case(theirs);
             !is_known
                 && is_own(entry)
                 && is_stricter(entry)
@@ -298,7 +299,11 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
                 && !entry.rule().excludes(request)
         };
         let is_reachable = |at: usize, entry: &Entry<F>| {
-            alias_route.is_none_or(|route| ptr::eq(route.entry, entry) || route.may_lose_alias_to(at, entry, &alias))
+            let Some(route) = *alias_route else { return true };
+            ptr::eq(route.entry, entry)
+                || route.may_lose_alias_to(at, entry, &alias)
+                // A redirect outranks a protected route without opening its path.
+                || may_replace(route.entry, entry, Overlap::Alias)
         };
         // The first search skips the regexes of open routes, and usually finds nothing.
         self.first(&any_case, is_bypassed).is_some()

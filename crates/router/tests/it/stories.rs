@@ -73,8 +73,8 @@ impl Route {
                     "tls" => access.tls_only = true,
                     "refused" => return None,
                     "redirect" => access.destination = router::Destination::Redirect,
-                    "service1" => access.destination = router::Destination::Service(1),
-                    "service2" => access.destination = router::Destination::Service(2),
+                    "service1" => access.destination = router::Destination::Services([1; 4]),
+                    "service2" => access.destination = router::Destination::Services([2; 4]),
                     _ => panic!("route {}: unknown check {word}", self.name),
                 },
             }

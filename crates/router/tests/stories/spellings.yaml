@@ -422,3 +422,15 @@
     GET x.io/users/: "400"
     GET x.io/users/a/: user
     GET x.io/items/: read
+
+- story: Neither a redirect nor an open subtree hides a protected regex
+  routes:
+    - {name: parts, regex: '/orders/\d+/.*', access: []}
+    - {name: strip, regex: "/[a-z]+/$", access: [redirect]}
+    - {name: order, regex: '/orders/\d+'}
+    - {name: users, regex: /users/.*}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/orders/1/: "400"
+    GET x.io/orders/1/a/: parts
+    GET x.io/users: "400"

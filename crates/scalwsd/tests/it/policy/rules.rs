@@ -77,7 +77,7 @@ async fn another_case_of_a_path_does_not_evade_a_rule_that_denies() {
     let paths = json!([{"prefix": "/private"}, {"exact": "/getKey"}, {"regex": r"\.bak$"}, {"regex": "^/x/[A-Z]"}]);
     let respond = json!({"when": [{"test": {"path": [{"exact": "/Docs"}]}}], "status": 204});
     guarded.set_policy(json!({"rules": [deny(json!({"path": paths}), false), respond]})).await;
-    for (status, paths) in [(400, "/PRIVATE/a /getkey /a.Bak /a.BAK;v /x/a"), (200, "/PUBLIC /docs"), (403, "/x/A")] {
+    for (status, paths) in [(400, "/PRIVATE/a /getkey /a.Bak /a.BAK;v"), (200, "/PUBLIC /docs /x/a"), (403, "/x/A")] {
         for path in paths.split(' ') {
             assert_eq!(guarded.fetch(1, &format!("GET {path}"), &[]).await.status, status, "{path}");
         }
@@ -97,6 +97,9 @@ async fn a_rule_covers_the_aliases_of_a_path_unless_it_only_rejects_a_spelling()
         (json!({"regex": "admin/"}), "/a/admin/", "/a/admin", "/a/admins"),
         (json!({"regex": "^/users/[^/]+/"}), "/users/a/", "/users/a /USERS/a.b", "/users"),
         (json!({"regex": "^/admin/|/$"}), "/a/", "/admin /ADMIN", "/a"),
+        (json!({"regex": "^/v[0-9.]+/"}), "/v1.0/", "/v1.0", "/v"),
+        (json!({"regex": "^/users/[^/]+/(edit)?$"}), "/users/a/", "/users/a", "/users/a/b"),
+        (json!({"regex": "^/(admin|[A-Z]+)$"}), "/AB", "/Admin", "/about"),
         (json!({"regex": "^/[A-Z]{2}"}), "/AB", "", "/about"),
         (json!({"regex": r"^/[\w/-]+/$"}), "/about/", "", "/about"),
         (json!({"regex": "[A-Z]|^/key$"}), "/A", "/key/", "/a /a/ /"),
@@ -117,10 +120,11 @@ async fn a_rule_covers_the_aliases_of_a_path_unless_it_only_rejects_a_spelling()
 async fn a_rule_that_tests_the_client_covers_aliases_whatever_its_status() {
     let mut guarded = Guarded::new().await;
     for test in [json!({"client": ["10.0.0.0/8"]}), json!({"header": ["x-token", [{"exact": "a"}]]})] {
-        let when = json!([{"test": {"path": [{"exact": "/key"}]}}, {"test": test, "not": true}]);
+        let when = json!([{"test": {"path": [{"exact": "/key"}, {"regex": "^/[A-Z]1"}]}}, {"test": test, "not": true}]);
         guarded.set_policy(json!({"rules": [{"when": when, "status": 204}]})).await;
         assert_eq!(guarded.fetch(1, "GET /key", &[]).await.status, 204);
         assert_eq!(guarded.fetch(1, "GET /Key/", &[]).await.status, 400);
+        assert_eq!(guarded.fetch(1, "GET /a1", &[]).await.status, 400);
     }
 }
 
