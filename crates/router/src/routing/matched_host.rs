@@ -239,8 +239,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         selected: Candidate<'t, F>,
         may_replace: impl Fn(&Entry<F>, &Entry<F>, Overlap) -> bool,
     ) -> Result<(), MatchError> {
-        let may_differ = alias::has_upper_case_or_slash(request.path())
-            || self.indexes().any(|index| index.may_require_upper_case_or_slash());
+        let may_differ = self.indexes().any(|index| index.may_distinguish_aliases(request));
         // An exact route is how the owner says that the backend distinguishes the path from its aliases.
         if !may_differ || selected.entry.rule().is_exactly(&request.compared) {
             return Ok(());

@@ -231,8 +231,36 @@ impl<F> Index<F> {
         self.grpc_fragments > 0
     }
 
-    pub(crate) fn may_require_upper_case_or_slash(&self) -> bool {
-        self.alias_sensitive_fragments > 0
+    /// Returns false only if every entry that matches an [alias] of the path also matches the path. This spares most requests
+    /// the search for one.
+    pub(crate) fn may_distinguish_aliases(&self, request: &Request<'_>) -> bool {
+        if self.alias_sensitive_fragments > 0 {
+            return true;
+        }
+        let path = request.lowercased.as_deref().unwrap_or(&request.compared);
+        let trimmed = path.strip_suffix('/').filter(|rest| !rest.is_empty());
+        if request.lowercased.is_none() && trimmed.is_none() {
+            return false;
+        }
+        // The search charges the budget for escapes, which are slow to convert to lower case.
+        if request.compared.contains('%')
+            || self.unindexed.is_some()
+            || self.exact.get(trimmed.unwrap_or(path)).is_some()
+        {
+            return true;
+        }
+        let Some(first_upper) = request.compared.bytes().position(|byte| byte.is_ascii_uppercase()) else {
+            return false;
+        };
+        // Shorter prefixes match the path as it is.
+        let mut hasher = Hasher::new();
+        for (at, byte) in path.bytes().chain([b'/']).enumerate() {
+            if byte == b'/' && at >= first_upper && self.prefix.get_hashed(hasher.hash(), &path[..at]).is_some() {
+                return true;
+            }
+            hasher.push(byte);
+        }
+        false
     }
 
     /// Returns the first matching entry among those that `is_eligible` accepts.

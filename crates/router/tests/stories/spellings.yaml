@@ -434,3 +434,18 @@
     GET x.io/orders/1/: "400"
     GET x.io/orders/1/a/: parts
     GET x.io/users: "400"
+
+- story: Aliases are checked on a host with only lower-case literal paths
+  routes:
+    - {name: key, exact: /key}
+    - {name: k, prefix: /a/k}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/key/: "400"
+    GET x.io/keY: "400"
+    GET x.io/KEY//: "400"
+    GET x.io/a/K: "400"
+    GET x.io/A/k/b/: "400"
+    GET x.io/a/%E2%84%AA: "400"
+    GET x.io/a/k/B/: k
+    GET x.io/A/b/: rest
