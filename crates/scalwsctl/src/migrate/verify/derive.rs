@@ -52,9 +52,7 @@ pub(super) fn requests(ingresses: &[NginxIngress], protected_headers: &[String])
             for target in sample_paths::around(first).into_iter().chain(evasions(first)) {
                 let has_other_case =
                     target.chars().zip(first.chars()).any(|(a, b)| a != b && a.eq_ignore_ascii_case(&b));
-                let has_added_slash = target.strip_suffix('/') == Some(first);
-                let is_ambiguous =
-                    has_other_case || has_added_slash || ["//", ";", "%2F"].iter().any(|part| target.contains(part));
+                let is_ambiguous = has_other_case || ["//", ";", "%2F"].iter().any(|part| target.contains(part));
                 all.extend(Request::get(host, &target).into_iter().map(|it| Request { is_ambiguous, ..it }));
             }
             for header in &headers {

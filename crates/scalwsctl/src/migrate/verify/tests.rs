@@ -101,6 +101,14 @@ fn derived_requests_cover_regexes_snippets_aliases_and_ways_around_access_contro
 }
 
 #[test]
+fn a_trailing_slash_is_ordinary_traffic_that_must_not_get_400() {
+    let objects = [ingress("login", "app.test", "/login", &[])];
+    let all = with_arguments(&objects, "", "--old a --new b", |it| requests(it, &mut Report::default()).unwrap());
+    let is_ambiguous = |target| all.iter().find(|request| request.target == target).unwrap().is_ambiguous;
+    assert_eq!(["/login/", "/LOGIN"].map(is_ambiguous), [false, true]);
+}
+
+#[test]
 fn a_log_yields_only_safe_requests_without_their_queries() {
     let line = |request: &str, upstream: &str| {
         format!(
