@@ -163,7 +163,7 @@ impl SubrequestRouter for MatchedHost<'_> {
     ) -> Result<&Pool, String> {
         // Header matches and canaries are ignored, so that a client cannot choose its authentication service.
         let found = self
-            .route(info.method, info.path, &HeaderMap::new(), info.query(), info.budget)
+            .route_by_access(info.method, info.path, &HeaderMap::new(), info.query(), info.budget, access)
             .map_err(|e| e.to_string())?;
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;

@@ -175,6 +175,17 @@ async fn a_same_host_subrequest_needs_an_unauthenticated_forward_route() {
 }
 
 #[tokio::test]
+async fn a_same_host_subrequest_may_use_the_alias_of_an_open_route_only() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(external_auth(json!({"pool": null, "target": [{"text": "/oauth2/Auth"}]}))).await;
+    let service = || act(Action::Forward(forward_to("auth")));
+    for (alias, status) in [(service(), 200), (guarded_route(), 500)] {
+        guarded.routes(vec![("/", guarded_route()), ("/oauth2", service()), ("/oauth2/auth", alias)]).await;
+        assert_eq!(guarded.get(&[]).await.status, status);
+    }
+}
+
+#[tokio::test]
 async fn the_password_for_a_route_policy_reaches_no_policy_of_another_namespace() {
     let mut guarded = Guarded::new().await;
     let echo = json!([{"header": "authorization"}]);
