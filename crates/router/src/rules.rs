@@ -189,9 +189,15 @@ impl Alias {
             return pattern.is_match_in(Case::Ignored, path, budget) == Ok(true);
         }
         let matches = |text: &[u8]| pattern.is_match_in(Case::IgnoredExceptRanges, text, budget) == Ok(true);
-        let matches_child = |name: &[u8]| budget.take(path.len() / 8).is_ok() && matches(&[path, name].concat());
-        let rejects_slash = || path.ends_with(b".php/") || (matches_child(b"a/a/") && !matches_child(b"a/a"));
-        matches(path) && !(self.adds_slash && rejects_slash())
+        let probe = |start: &[u8], end: &[u8]| budget.take(path.len() / 8).is_ok() && matches(&[start, end].concat());
+        let rejects_slash = || probe(path, b"a/a/") && !probe(path, b"a/a");
+        // The regex must depend on the extension, and not on the name of the script.
+        let rejects_path_info = || {
+            let Some(stem) = path.strip_suffix(b".php/") else { return false };
+            let directory = &stem[..stem.iter().rposition(|byte| *byte == b'/').unwrap_or(0)];
+            probe(directory, b"/a.php/") && probe(directory, b"/z9.php/") && !probe(stem, b".hph/")
+        };
+        matches(path) && !(self.adds_slash && (rejects_slash() || rejects_path_info()))
     }
 }
 

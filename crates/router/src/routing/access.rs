@@ -10,29 +10,35 @@ use crate::shared_map::Hasher;
 #[derive(Debug)]
 pub struct AccessRules {
     body: PolicyBody,
-    /// Of `body`, so that the time for a comparison does not depend on its size.
+    /// Of `body` without its limits, so that the time for a comparison does not depend on its size.
     digest: Option<blake3::Hash>,
+    has_only_limits: bool,
     /// Set if the policy has limits, because each policy has its own counters.
     counters: Option<PolicyName>,
 }
 
 impl PartialEq for AccessRules {
     fn eq(&self, other: &AccessRules) -> bool {
-        self.digest.is_some() && self.digest == other.digest && self.counters == other.counters
+        self.equals_except_limits(other) && self.counters == other.counters
     }
 }
 
 impl AccessRules {
     /// Returns the rules of a policy, or `None` if it admits every request.
     pub fn of(name: &PolicyName, body: &PolicyBody) -> Option<Arc<AccessRules>> {
-        let body = PolicyBody { cors: None, request_headers: None, response_headers: Vec::new(), ..body.clone() };
-        let counters = body.limits.as_ref().map(|_| name.clone());
-        let is_open = body == PolicyBody { satisfy: body.satisfy, ..PolicyBody::default() };
-        if is_open {
+        let mut body = PolicyBody { cors: None, request_headers: None, response_headers: Vec::new(), ..body.clone() };
+        let limits = body.limits.take();
+        let counters = limits.as_ref().map(|_| name.clone());
+        let has_only_limits = body == PolicyBody { satisfy: body.satisfy, ..PolicyBody::default() };
+        if has_only_limits && limits.is_none() {
             return None;
         }
         let digest = serde_json::to_vec(&body).ok().map(|json| blake3::hash(&json));
-        Some(Arc::new(AccessRules { body, digest, counters }))
+        Some(Arc::new(AccessRules { body: PolicyBody { limits, ..body }, digest, has_only_limits, counters }))
+    }
+
+    fn equals_except_limits(&self, other: &AccessRules) -> bool {
+        self.digest.is_some() && self.digest == other.digest
     }
 
     /// Returns the policy without the settings that deny nothing.
@@ -103,7 +109,10 @@ impl Access {
     pub(crate) fn may_replace(&self, other: Option<&Access>, overlap: Overlap) -> bool {
         let is_unrelated = match (self.destination, other.map_or(Destination::Any, |other| other.destination)) {
             // A redirect from `/app` to `/app/` must neither be blocked nor block its target.
-            (Destination::Redirect, _) | (_, Destination::Redirect) => overlap != Overlap::Interpretation,
+            (Destination::Redirect, _) => overlap != Overlap::Interpretation,
+            (_, Destination::Redirect) => {
+                overlap != Overlap::Interpretation && other.is_some_and(|other| self.admits_only_clients_of(other))
+            }
             // A frontend may have the page `/products` while an API serves `/products/.*`.
             (Destination::Services(ours), Destination::Services(theirs)) => {
                 overlap == Overlap::Parent && !ours.iter().any(|one| theirs.contains(one))
@@ -111,6 +120,12 @@ impl Access {
             _ => false,
         };
         is_unrelated || other.is_some_and(|other| self.includes(other))
+    }
+
+    /// Like [`Access::includes`], but ignores limits and the HTTPS redirect.
+    fn admits_only_clients_of(&self, other: &Access) -> bool {
+        let has = |theirs: &AccessRules| self.rules.iter().any(|ours| ours.equals_except_limits(theirs));
+        (self.tls_only || !other.tls_only) && other.rules.iter().all(|theirs| theirs.has_only_limits || has(theirs))
     }
 
     /// Returns whether every check of `other` is also one of `self`.

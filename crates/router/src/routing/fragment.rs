@@ -303,7 +303,7 @@ impl Rule {
     }
 
     /// Evaluates the literal text of the path. An exact or prefix rule must have been found in the index, which ignores
-    /// case.
+    /// case. No regex matches once the budget is spent.
     pub(crate) fn matches_literal(&self, request: &Request<'_>) -> bool {
         let literal = match &self.path {
             PathRule::Exact(_) | PathRule::Prefix(_) if request.any_case => return true,
@@ -312,6 +312,10 @@ impl Rule {
             PathRule::Regex(expression) => &expression.1,
             PathRule::Literal(literal) => literal,
         };
+        // A host can have thousands of regexes, and each is compared with every interpretation and alias of the path.
+        if request.budget.take(2 + literal.text.len().min(request.path().len()) / 8).is_err() {
+            return false;
+        }
         request
             .encodings()
             .any(|path| if request.any_case { literal.admits_in_any_case(path) } else { literal.admits(path) })

@@ -82,6 +82,7 @@ impl<F> Candidate<'_, F> {
         }
     }
 
+    /// Returns whether `other`, from the index at `at`, takes precedence where both match.
     fn follows(self, at: usize, other: &Entry<F>) -> bool {
         let ours = self.entry;
         if at != self.at {
@@ -209,6 +210,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         };
         let pattern = selected.entry.rule().pattern();
         for interpretation in ambiguity::interpretations(written.path()).ok_or(MatchError::Ambiguous)? {
+            written.budget.check()?;
             let request = written.with_path(&interpretation);
             if pattern.is_some_and(|pattern| {
                 request.encodings().any(|path| pattern.excludes(path, written.budget) != Ok(false))
@@ -260,14 +262,12 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         selected: Candidate<'t, F>,
         may_replace: impl Fn(&Entry<F>, &Entry<F>, Overlap) -> bool,
     ) -> bool {
-        let alias = LazyCell::new(|| request.with_path(form));
-        let mut any_case = request.with_path(form);
+        let alias = LazyCell::new(|| request.with_alias(form, selected.entry.namespace()));
+        let mut any_case = request.with_alias(form, selected.entry.namespace());
         any_case.any_case = true;
         let adds_slash = form.ends_with('/') && !request.path().ends_with('/');
         let removes_slash = !form.ends_with('/') && request.path().ends_with('/');
-        // Otherwise one namespace could block the paths of another by claiming their aliases.
-        let is_own = |entry: &Entry<F>| entry.namespace() == selected.entry.namespace();
-        let alias_route = LazyCell::new(|| self.first(&alias, |_, entry| is_own(entry)));
+        let alias_route = LazyCell::new(|| self.first(&alias, |_, _| true));
         let is_stricter = |entry: &Entry<F>| {
             let is_parent = adds_slash && entry.rule().indexed_path().is_none();
             !may_replace(selected.entry, entry, if is_parent { Overlap::Parent } else { Overlap::Alias })
@@ -291,7 +291,6 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
             let [ours, theirs] = [selected.entry, entry].map(|it| it.rule().literal_text().trim_end_matches('/'));
             let is_named = removes_slash && !ours.is_empty() && ours.eq_ignore_ascii_case(theirs);
             !is_known
-                && is_own(entry)
                 && is_stricter(entry)
                 && (is_named || selected.may_lose_alias_to(at, entry, request))
                 // `/(?!health$)` leaves `/health` open on purpose.

@@ -21,6 +21,8 @@ pub(crate) struct Request<'r> {
     pub(crate) lowercased: Option<String>,
     /// Whether the path is matched as a case-insensitive backend would.
     pub(crate) any_case: bool,
+    /// If set, the routes of other namespaces neither match nor take steps.
+    pub(crate) namespace: Option<&'r str>,
     /// The [`config::decoded`] form, unless it equals `compared`.
     decoded: OnceCell<Option<Vec<u8>>>,
     headers: &'r HeaderMap,
@@ -43,6 +45,7 @@ impl<'r> Request<'r> {
             path,
             lowercased: alias::lowercased(&compared),
             any_case: false,
+            namespace: None,
             compared,
             decoded: OnceCell::new(),
             headers,
@@ -58,6 +61,15 @@ impl<'r> Request<'r> {
         'r: 's,
     {
         Request::new(self.method, interpretation, self.headers, self.query, self.budget)
+    }
+
+    /// Returns the same request with an [alias] of its path. It is limited to one namespace, because another could
+    /// otherwise block paths by claiming their aliases.
+    pub(crate) fn with_alias<'s>(&self, form: &'s str, namespace: &'s str) -> Request<'s>
+    where
+        'r: 's,
+    {
+        Request { namespace: Some(namespace), ..self.with_path(form) }
     }
 
     /// Returns false once the budget is spent, so the budget must be checked before a route is used.

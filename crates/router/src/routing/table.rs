@@ -231,8 +231,8 @@ impl<F> Index<F> {
         self.grpc_fragments > 0
     }
 
-    /// Returns false only if every entry that matches an [alias] of the path also matches the path. This spares most requests
-    /// the search for one.
+    /// Returns false only if every entry that matches an [alias] of the path also matches the path. This spares
+    /// most requests the search for one.
     pub(crate) fn may_distinguish_aliases(&self, request: &Request<'_>) -> bool {
         if self.alias_sensitive_fragments > 0 {
             return true;
@@ -269,7 +269,8 @@ impl<F> Index<F> {
     pub(crate) fn first(&self, request: &Request<'_>, is_eligible: impl Fn(&Entry<F>) -> bool) -> Option<&Entry<F>> {
         let matches = |entry: &Entry<F>| {
             let rule = entry.rule();
-            rule.matches_literal(request)
+            request.namespace.is_none_or(|namespace| namespace == entry.namespace())
+                && rule.matches_literal(request)
                 && is_eligible(entry)
                 && rule.matches_pattern(request)
                 && rule.matches_conditions(request)

@@ -37,10 +37,10 @@ fn find(routes: Vec<Match>) -> (Result<Option<String>, MatchError>, usize) {
 }
 
 fn find_path(routes: Vec<Match>, path: &str) -> (Result<Option<String>, MatchError>, usize) {
-    let router: Router<String, ()> = Router::default().update(routes.into_iter().map(|one| {
+    let router: Router<String, ()> = Router::default().update(routes.into_iter().enumerate().map(|(number, one)| {
         let namespace = one.key.tie.0.clone();
         let source = ObjectRef { kind: "HTTPRoute".into(), namespace: namespace.as_str().into(), name: "r".into() };
-        let name = FragmentName { source, domain: Domain::any(), variant: String::new() };
+        let name = FragmentName { source, domain: Domain::any(), variant: number.to_string() };
         let listeners = vec![ListenerName::tcp(80)];
         let claims = Claims {
             listeners,
@@ -91,4 +91,20 @@ fn non_ascii_letters_take_steps_in_every_interpretation() {
     assert_eq!(find_path(routes(), &format!("/{letters}/{letters}")).0, Ok(Some("open".to_owned())));
     let ambiguous = format!("/a;b/c%2Fd//e%5Cf%3Bg/h%09{letters}");
     assert_eq!(find_path(routes(), &ambiguous).0, Err(MatchError::OverBudget(OverBudget)));
+}
+
+#[test]
+fn literal_prefixes_take_steps_in_every_interpretation_and_alias() {
+    let directory = "a".repeat(1_000);
+    let routes = |namespace, rank| {
+        let literals =
+            (0..500).map(|number| route(namespace, rank, PathMatch::Regex(format!("/{directory}/{number}/"))));
+        Vec::from_iter(literals.chain([route("open", 2, prefix("/"))]))
+    };
+    let ambiguous = format!("/{directory}/a;b/c%2Fd//e%5Cf%3Bg/h%09");
+    for namespace in ["open", "other"] {
+        assert_eq!(find_path(routes(namespace, 3), &format!("/{directory}/a")).0, Ok(Some("open".to_owned())));
+        assert_eq!(find_path(routes(namespace, 3), &ambiguous).0, Err(MatchError::OverBudget(OverBudget)));
+    }
+    assert_eq!(find_path(routes("other", 1), &ambiguous), (Ok(Some("open".to_owned())), 0));
 }

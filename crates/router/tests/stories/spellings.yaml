@@ -390,13 +390,25 @@
 
 - story: A redirect to an alias is not blocked, and does not block its target
   routes:
-    - {name: to-docs, exact: /docs, access: [tls, redirect]}
+    - {name: to-docs, exact: /docs, access: [https, {limits: {concurrent: 1, status: 429}}, redirect]}
     - {name: app, regex: /app/.*}
     - {name: to-app, prefix: /app, access: [redirect]}
     - {name: rest, prefix: /, access: []}
   requests:
     GET x.io/app: to-app
     GET x.io/docs/: rest
+
+- story: A redirect that admits only some clients covers its aliases
+  routes:
+    - {name: admin, prefix: /admin, access: [{allow: [10.0.0.0/8]}, redirect]}
+    - {name: key, exact: /key, access: [tls, redirect]}
+    - {name: to-wiki, exact: /wiki, access: [{allow: [10.0.0.0/8], limits: {concurrent: 1, status: 429}}, redirect]}
+    - {name: wiki, prefix: /wiki, access: [{allow: [10.0.0.0/8]}]}
+    - {name: rest, prefix: /, access: []}
+  requests:
+    GET x.io/ADMIN: "400"
+    GET x.io/key/: "400"
+    GET x.io/wiki/: wiki
 
 - story: A protected route that an open one outranks for the alias too blocks nothing
   routes:

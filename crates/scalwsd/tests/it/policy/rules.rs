@@ -95,7 +95,7 @@ async fn a_rule_covers_the_aliases_of_a_path_unless_it_only_rejects_a_spelling()
         (json!({"regex": "^/café$"}), "/caf%C3%A9", "/CAF%C3%89/", "/cafe"),
         (json!({"regex": r"(?i)\.bak$"}), "/a.BAK", "/a.bak/", "/a.bak/b"),
         (json!({"regex": "admin/"}), "/a/admin/", "/a/admin", "/a/admins"),
-        (json!({"regex": "^/users/[^/]+/"}), "/users/a/", "/users/a /USERS/a.b", "/users"),
+        (json!({"regex": "^/users/[^/]+/"}), "/users/a/", "/users/a /USERS/a.b /users/a.php", "/users"),
         (json!({"regex": "^/admin/|/$"}), "/a/", "/admin /ADMIN", "/a"),
         (json!({"regex": "^/v[0-9.]+/"}), "/v1.0/", "/v1.0", "/v"),
         (json!({"regex": "^/users/[^/]+/(edit)?$"}), "/users/a/", "/users/a", "/users/a/b"),
@@ -106,6 +106,9 @@ async fn a_rule_covers_the_aliases_of_a_path_unless_it_only_rejects_a_spelling()
         (json!({"regex": "[^a-z/]"}), "/A", "", "/a /a/"),
         (json!({"regex": "^/files/.*/$"}), "/files/a/", "/FILES/a/", "/files/a /files/A/b"),
         (json!({"regex": r"\.php/"}), "/a.php/b", "/a.PHP/b", "/a.php /b/index.php"),
+        (json!({"regex": r"^/app/.+\.php/"}), "/app/a.php/b", "", "/app/a.php"),
+        (json!({"regex": r"^/users/[^/]+/|\.php/"}), "/a.php/b", "/users/a.php", "/a.php"),
+        (json!({"regex": r"^/a[a-z]*\.php/"}), "/admin.php/b", "/admin.php /a.php", "/b.php"),
     ] {
         guarded.set_policy(json!({"rules": [deny(json!({"path": [matcher]}), false)]})).await;
         for (status, paths) in [(403, denied), (400, aliases), (200, served)] {
