@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use config::{ProxyProtocol, UpstreamProtocol};
+use futures_util::future::{BoxFuture, Either, FutureExt, Ready, ready};
 use http::header::{CONNECTION, CONTENT_LENGTH, HOST, TRAILER};
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
@@ -104,6 +105,18 @@ impl<'a> ForwardContext<'a> {
                 Err(error) => Err(error),
             }
         };
+        self.finish(result, plan, record, head.version).await
+    }
+
+    /// Returns the response for the result of the attempts. Only an error page needs waiting.
+    // In an `async fn`, the arguments would enlarge the future of every request.
+    fn finish(
+        &self,
+        result: Result<UpstreamResponse, SendError>,
+        mut plan: Plan<'a>,
+        mut record: Box<RequestRecord>,
+        version: Version,
+    ) -> Either<Ready<Response<ResponseBody>>, BoxFuture<'a, Response<ResponseBody>>> {
         record.end_upstream();
         // An error page would need another connection.
         let page = if self.charge.is_evicted() { None } else { plan.page.take() };
@@ -112,23 +125,27 @@ impl<'a> ForwardContext<'a> {
             Ok(mut upstream) => {
                 upstream.charge_to(self.charge);
                 return match pages.filter(|(pages, _)| pages.intercepts(upstream.response.status())) {
-                    Some((pages, request)) => Box::pin(pages.replace(upstream, *request, record, self.charge)).await,
-                    None => self.respond(upstream, plan, record),
+                    Some((pages, request)) => {
+                        Either::Right(pages.replace(upstream, *request, record, self.charge).boxed())
+                    }
+                    None => Either::Left(ready(self.respond(upstream, plan, record))),
                 };
             }
             Err(error) => error,
         };
         record.explain(error.to_string());
         let status = plan.destination.status_of(&error);
-        let mut response = match pages.filter(|(pages, _)| pages.has(status)) {
-            Some((pages, request)) => Box::pin(pages.page(error.reason(), status, *request, record, self.charge)).await,
-            None => local_response(record, error.reason(), status),
+        let close_if_needed = move |mut response: Response<ResponseBody>| {
+            // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14).
+            if matches!(status.as_u16(), 408 | 413) && version != Version::HTTP_2 {
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            }
+            response
         };
-        // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14).
-        if matches!(status.as_u16(), 408 | 413) && head.version != Version::HTTP_2 {
-            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-        }
-        response
+        let Some((pages, request)) = pages.filter(|(pages, _)| pages.has(status)) else {
+            return Either::Left(ready(close_if_needed(local_response(record, error.reason(), status))));
+        };
+        Either::Right(pages.page(error.reason(), status, *request, record, self.charge).map(close_if_needed).boxed())
     }
 
     async fn plan(&self, head: &Parts, origin: &Origin<'_>) -> Result<Plan<'a>, router::OverBudget> {

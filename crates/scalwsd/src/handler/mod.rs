@@ -128,9 +128,11 @@ impl Handler {
         let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
         let mut origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
         origin.subrequests = &subrequests;
-        let info = origin.request_info(head, &routed.path, None, &budget);
-        let computed_headers = expand_headers(&options.computed_request_headers, &info);
-        decoration.expand(&info);
+        let computed_headers = {
+            let info = origin.request_info(head, &routed.path, None, &budget);
+            decoration.expand(&info);
+            expand_headers(&options.computed_request_headers, &info)
+        };
         origin.computed_headers = Some(&computed_headers);
         let compression = routed.route.compression().or(options.compression.as_ref());
         let encoding = compression.and_then(|settings| compression::negotiate(settings, head));

@@ -16,6 +16,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::boxed_future::box_in_place;
 use super::shutdown::stopped;
 use crate::budget::{Charge, Cost};
 use crate::clock;
@@ -99,9 +100,8 @@ async fn serve_requests(
         });
         let next = match next_head.await {
             Some(Ok(head)) => {
-                // Boxed, so that an idle connection does not hold the state of a request. `Box::pin` would copy all
-                // 5 KiB of the future from the stack; allocating first lets the compiler write only the arguments.
-                Box::into_pin(Box::write(Box::new_uninit(), exchange(connection, head, handler, peer, charge))).await?
+                // Boxed, so that an idle connection does not hold the state of a request.
+                box_in_place(|| exchange(connection, head, handler, peer, charge)).await?
             }
             Some(Err(status)) => {
                 handler.proxy.metrics().count_local_response(Reason::BadRequest);
@@ -120,43 +120,47 @@ async fn serve_requests(
 }
 
 /// Handles one request. Cancels it if the client disconnects.
-async fn exchange(
+// An `async fn` would hold three copies of the head.
+fn exchange(
     connection: &mut Connection,
     RequestHead { request, framing, keep_alive, expects_continue }: RequestHead,
     handler: &Handler,
     peer: &Arc<Peer>,
     charge: &Charge,
-) -> anyhow::Result<Next> {
-    let body = framing.as_ref().ok().and_then(|framing| connection.body(*framing, expects_continue));
-    let client = Client {
-        method: request.method().clone(),
-        version: request.version(),
-        keep_alive,
-        accepts_trailers: has_token(request.headers(), &TE, "trailers"),
-        may_withhold_body: expects_continue && body.is_some(),
-        is_rejected: framing.is_err(),
-    };
-    // botocore misreads its next response if it gets no 100 for an empty body.
-    if expects_continue && body.is_none() {
-        connection.write_out(&mut CONTINUE.to_vec()).await?;
+) -> impl Future<Output = anyhow::Result<Next>> {
+    let (mut head, ()) = request.into_parts();
+    async move {
+        let body = framing.as_ref().ok().and_then(|framing| connection.body(*framing, expects_continue));
+        let client = Client {
+            method: head.method.clone(),
+            version: head.version,
+            keep_alive,
+            accepts_trailers: has_token(&head.headers, &TE, "trailers"),
+            may_withhold_body: expects_continue && body.is_some(),
+            is_rejected: framing.is_err(),
+        };
+        // botocore misreads its next response if it gets no 100 for an empty body.
+        if expects_continue && body.is_none() {
+            connection.write_out(&mut CONTINUE.to_vec()).await?;
+        }
+        let mut memory = charge.reserve(Cost::REQUEST_BYTES);
+        let mut response = {
+            let handling = pin!(handler.handle(peer, charge, &mut head, ReceivedBody::http1(body), framing.err()));
+            while_connected(connection, handling).await?
+        };
+        drop(head);
+        let mut out = Vec::new();
+        let watched = connection.clone();
+        let is_readable = connection.begin_response(&mut out);
+        if let ResponseBody::Upgrade(_) = response.body() {
+            memory.resize(Cost::REQUEST_BYTES + Cost::PIPE_BYTES);
+            return Box::pin(upgrade(connection, out, response)).await;
+        }
+        memory.resize(Cost::REQUEST_BYTES + excess_memory(response.headers()));
+        let is_persistent = is_readable && !handler.is_draining() && !charge.is_evicted();
+        let writing = pin!(respond(connection, &mut out, &mut response, &client, is_persistent));
+        while_connected(&watched, writing).await?
     }
-    let mut memory = charge.reserve(Cost::REQUEST_BYTES);
-    let mut response = {
-        let (mut head, ()) = request.into_parts();
-        let handling = pin!(handler.handle(peer, charge, &mut head, ReceivedBody::http1(body), framing.err()));
-        while_connected(connection, handling).await?
-    };
-    let mut out = Vec::new();
-    let watched = connection.clone();
-    let is_readable = connection.begin_response(&mut out);
-    if let ResponseBody::Upgrade(_) = response.body() {
-        memory.resize(Cost::REQUEST_BYTES + Cost::PIPE_BYTES);
-        return Box::pin(upgrade(connection, out, response)).await;
-    }
-    memory.resize(Cost::REQUEST_BYTES + excess_memory(response.headers()));
-    let is_persistent = is_readable && !handler.is_draining() && !charge.is_evicted();
-    let writing = pin!(respond(connection, &mut out, &mut response, &client, is_persistent));
-    while_connected(&watched, writing).await?
 }
 
 /// Awaits `future`, unless the client disconnects first.

@@ -18,6 +18,7 @@ use hyper::body::Body;
 use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::boxed_future::box_in_place;
 use super::client_stream::ReadBurst;
 use super::shutdown::stopped;
 use crate::budget::{Charge, ConnectionMemory, Cost, poll_turn};
@@ -95,7 +96,7 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
                 is_multiplexing = true;
                 charge.set_multiplexing();
             }
-            streams.push(serve_stream(request, respond, &context));
+            streams.push(box_in_place(|| serve_stream(request, respond, &context)));
             is_idle = false;
         }
         while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
@@ -131,50 +132,58 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
     .await
 }
 
-async fn serve_stream(request: Request<RecvStream>, mut respond: SendResponse<Bytes>, context: &ConnectionContext<'_>) {
-    let charge = context.charge.open_stream();
-    let is_head = request.method() == Method::HEAD;
-    let response = {
-        // The head is dropped before the response is sent, which takes as long as the client likes.
-        let (mut head, stream) = request.into_parts();
-        let body = ReceivedBody::http2(stream, &head.headers);
-        let handling = pin!(context.handler.handle(context.peer, &charge, &mut head, body, None));
-        let mut handling = pin!(charge.unless_evicted(handling));
-        poll_fn(|cx| match respond.poll_reset(cx) {
-            Poll::Ready(_) => Poll::Ready(None),
-            Poll::Pending => {
-                let response = in_turn(handling.as_mut(), cx);
-                // Not only after the response: a flood that gets none would share the turns of all new connections.
-                context.charge.copy_namespace(&charge);
-                response
-            }
-        })
-        .await
-    };
-    let Some(response) = response else { return };
-    let (mut head, body) = response.into_parts();
-    remove_hop_by_hop(&mut head.headers);
-    if !head.headers.contains_key(DATE) {
-        let now = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now()));
-        head.headers.extend(now.map(|now| (DATE, now)));
-    }
-    if let Some(length @ 1..) = body.size_hint().exact() {
-        head.headers.entry(CONTENT_LENGTH).or_insert_with(|| length.into());
-    }
-    context.account_for_head(&mut head.headers);
-    let is_empty = is_head || body.is_end_stream();
-    match respond.send_response(Response::from_parts(head, ()), is_empty) {
-        Ok(stream) if !is_empty => {
-            let body = body.map_frame(|frame| {
-                context.allowance.add_frame(frame.data_ref().map_or(0, Bytes::len));
-                frame
-            });
-            let sending = pin!(send_body(stream, body, context.limits.send_timeout(), &context.memory));
-            let mut sending = pin!(charge.unless_evicted(sending));
-            poll_fn(|cx| in_turn(sending.as_mut(), cx)).await;
+// An `async fn` would hold three copies of the head.
+fn serve_stream(
+    request: Request<RecvStream>,
+    mut respond: SendResponse<Bytes>,
+    context: &ConnectionContext<'_>,
+) -> impl Future<Output = ()> {
+    let (mut head, stream) = request.into_parts();
+    async move {
+        let charge = context.charge.open_stream();
+        let is_head = head.method == Method::HEAD;
+        let response = {
+            let body = ReceivedBody::http2(stream, &head.headers);
+            let handling = pin!(context.handler.handle(context.peer, &charge, &mut head, body, None));
+            let mut handling = pin!(charge.unless_evicted(handling));
+            poll_fn(|cx| match respond.poll_reset(cx) {
+                Poll::Ready(_) => Poll::Ready(None),
+                Poll::Pending => {
+                    let response = in_turn(handling.as_mut(), cx);
+                    // Not only after the response: a flood that gets none would share the turns of all new connections.
+                    context.charge.copy_namespace(&charge);
+                    response
+                }
+            })
+            .await
+        };
+        // Sending the response takes as long as the client likes.
+        drop(head);
+        let Some(response) = response else { return };
+        let (mut head, body) = response.into_parts();
+        remove_hop_by_hop(&mut head.headers);
+        if !head.headers.contains_key(DATE) {
+            let now = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now()));
+            head.headers.extend(now.map(|now| (DATE, now)));
         }
-        Ok(_) => {}
-        Err(error) => tracing::debug!(%error, "failed to send an HTTP/2 response"),
+        if let Some(length @ 1..) = body.size_hint().exact() {
+            head.headers.entry(CONTENT_LENGTH).or_insert_with(|| length.into());
+        }
+        context.account_for_head(&mut head.headers);
+        let is_empty = is_head || body.is_end_stream();
+        match respond.send_response(Response::from_parts(head, ()), is_empty) {
+            Ok(stream) if !is_empty => {
+                let body = body.map_frame(|frame| {
+                    context.allowance.add_frame(frame.data_ref().map_or(0, Bytes::len));
+                    frame
+                });
+                let sending = pin!(send_body(stream, body, context.limits.send_timeout(), &context.memory));
+                let mut sending = pin!(charge.unless_evicted(sending));
+                poll_fn(|cx| in_turn(sending.as_mut(), cx)).await;
+            }
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "failed to send an HTTP/2 response"),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Opens and closes listeners to match the configuration, and runs their accept loops and UDP relays.
 
+mod boxed_future;
 mod client_hello;
 mod client_stream;
 mod connection;

@@ -10,9 +10,9 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
-use config::Retry;
+use config::{Retry, UpstreamProtocol};
 use http::header::UPGRADE;
-use http::{Request, Response, StatusCode};
+use http::{Extensions, HeaderMap, Request, Response, StatusCode};
 use hyper::body::Body;
 use router::Reason;
 use tokio::time::Instant;
@@ -21,12 +21,13 @@ use super::connections::ReuseLimits;
 use super::health::Failure;
 use super::member::{ConnectError, Load};
 use super::outliers::PendingAttempt;
-use super::sender::{SendFailure, Sender};
+use super::sender::{SendFailure, Sender, encode_head};
 use super::sharing::{Client, Sharing};
 use super::{Lease, Pool, SendError, Strategy, Timeouts};
 use crate::budget::Charge;
 use crate::clock;
 use crate::protocol::body::{BodyError, Progress, ReceivedBody, RequestBody, Stage};
+use crate::protocol::http1::Framing;
 use crate::protocol::validate::normalize_framing;
 
 /// The retries for subrequests and streams, which have no route setting.
@@ -177,7 +178,15 @@ impl Attempts<'_> {
         let mut tried = Vec::new();
         let mut left = self.retries;
         let mut fresh = false;
+        let mut last_decision = None;
+        let head = self.take_head(request);
         loop {
+            if let Some(decision) = last_decision {
+                if self.retry.backoff_ms > 0 && decision != Decision::RetryStaleConnection {
+                    Box::pin(self.back_off(tried.len())).await?;
+                }
+                observer.on_retry();
+            }
             let (load, connection) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             if let Some(restriction) = &self.pool.restriction {
@@ -186,7 +195,7 @@ impl Attempts<'_> {
                     .map_err(|why| SendError::new(Reason::UpstreamConnect, StatusCode::BAD_GATEWAY, why))?;
             }
             observer.on_attempt(address);
-            let (result, decision) = self.attempt(request, load, connection, observer).await;
+            let (result, decision) = self.attempt(request, head.as_deref(), load, connection, observer).await;
             let is_success = result.as_ref().is_ok_and(|upstream| !upstream.response.status().is_server_error());
             if decision == Decision::Stop && is_success {
                 self.pool.targets.retry_budget.record_success(began_ms);
@@ -217,12 +226,21 @@ impl Attempts<'_> {
                 return result;
             }
             left -= 1;
-            drop(result);
-            if self.retry.backoff_ms > 0 && decision != Decision::RetryStaleConnection {
-                Box::pin(self.back_off(tried.len())).await?;
-            }
-            observer.on_retry();
+            last_decision = Some(decision);
         }
+    }
+
+    /// Encodes an HTTP/1 request without a body once for all attempts, and removes its headers, unless an attempt has to
+    /// read them. They take several times the memory, and have left the CPU's cache by the time of the response.
+    fn take_head(&self, request: &mut Request<RequestBody>) -> Option<Vec<u8>> {
+        let is_empty = request.body().is_end_stream() && request.body().size_hint().exact() == Some(0);
+        if self.pool.protocol != UpstreamProtocol::Http1 || !is_empty || Sharing::depends_on(request.headers()) {
+            return None;
+        }
+        let head = encode_head(request, Framing::Length(0));
+        *request.headers_mut() = HeaderMap::new();
+        *request.extensions_mut() = Extensions::new();
+        Some(head)
     }
 
     /// Selects the member and the connection for an attempt.
@@ -259,10 +277,11 @@ impl Attempts<'_> {
         members.iter().filter(|member| !tried.contains(&member.address)).take(u8::MAX.into()).count() as u8
     }
 
-    /// Makes one attempt. `request` stays intact if a retry is possible.
+    /// Makes one attempt. `request` stays intact if a retry is possible. `head` is from [`Attempts::take_head`].
     async fn attempt(
         &self,
         request: &mut Request<RequestBody>,
+        head: Option<&[u8]>,
         mut load: Load,
         connection: ConnectionChoice,
         observer: &mut impl AttemptObserver,
@@ -311,7 +330,7 @@ impl Attempts<'_> {
         }
         let mut timer = sender.timer.take();
         let sent = {
-            let sending = pin!(sender.send(request, copy, self.charge));
+            let sending = pin!(sender.send(request, head, copy, self.charge));
             self.timeouts.wait(sending, &mut timer, self.progress, deadline).await
         };
         sender.timer = timer;

@@ -110,9 +110,12 @@ type Sent = Result<Response<ReceivedBody>, SendFailure>;
 impl Sender {
     /// Sends `request` and returns the response head. With a `copy` of its body, the request stays intact. The
     /// memory of the connection and an incomplete response head count for the request's `charge`.
+    ///
+    /// `encoded` is the whole request, if it is for HTTP/1 and has already been encoded.
     pub(super) async fn send(
         &mut self,
         request: &mut Request<RequestBody>,
+        encoded: Option<&[u8]>,
         copy: Option<RequestBody>,
         charge: &Charge,
     ) -> Sent {
@@ -123,16 +126,15 @@ impl Sender {
                 return Box::pin(send_http2(sender, allowance, &self.memory, &mut self.upload, request, copy)).await;
             }
         };
-        let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
-        let framing = body.size_hint().exact().map_or(Framing::Chunked, Framing::Length);
-        let mut out = Vec::with_capacity(HEAD_CAPACITY);
-        encode::request(&mut out, request, framing);
         // A failed write is no error yet: the member may have responded before it closed the connection.
         let mut is_written = true;
         let mut upload = None;
-        if framing == Framing::Length(0) && body.is_end_stream() {
-            is_written = connection.write_out(&mut out).await.is_ok();
+        if let Some(encoded) = encoded {
+            is_written = connection.write_and_flush(encoded).await.is_ok();
         } else {
+            let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
+            let framing = body.size_hint().exact().map_or(Framing::Chunked, Framing::Length);
+            let mut out = encode_head(request, framing);
             let mut connection = connection.clone();
             let declared = encode::declared_trailers(request.headers());
             upload = Some(Box::pin(async move {
@@ -196,6 +198,12 @@ impl Sender {
     pub(super) fn http1_connection(&self) -> Option<Connection> {
         if let Protocol::Http1 { connection, .. } = &self.protocol { Some(connection.clone()) } else { None }
     }
+}
+
+pub(super) fn encode_head(request: &Request<RequestBody>, framing: Framing) -> Vec<u8> {
+    let mut out = Vec::with_capacity(HEAD_CAPACITY);
+    encode::request(&mut out, request, framing);
+    out
 }
 
 fn spawn(upload: impl Future<Output = bool> + Send + 'static) -> AbortOnDropHandle<bool> {

@@ -92,6 +92,11 @@ impl Sharing {
         Sharing::AnyClient
     }
 
+    /// Returns whether the headers ask for a login or an upgrade. No others affect [`Sharing::after`].
+    pub(super) fn depends_on(headers: &HeaderMap) -> bool {
+        has_connection_login(headers) || headers.contains_key(UPGRADE)
+    }
+
     /// Stores an idle connection for its next user, or closes it.
     pub(super) fn keep(self, member: &Arc<Member>, key: ConnectionKey, sender: Sender) {
         match self {

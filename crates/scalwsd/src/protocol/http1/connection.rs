@@ -257,8 +257,13 @@ impl Connection {
 
     /// Writes all of `out`, and frees it.
     pub(crate) async fn write_out(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
-        let mut unsent = &out[..];
-        poll_fn(|cx| {
+        self.write_and_flush(out).await?;
+        *out = Vec::new();
+        Ok(())
+    }
+
+    pub(crate) fn write_and_flush(&mut self, mut unsent: &[u8]) -> impl Future<Output = io::Result<()>> {
+        poll_fn(move |cx| {
             let mut shared = self.0.lock();
             while !unsent.is_empty() {
                 match ready!(shared.socket()?.poll_write(cx, unsent))? {
@@ -268,9 +273,6 @@ impl Connection {
             }
             shared.socket()?.poll_flush(cx)
         })
-        .await?;
-        *out = Vec::new();
-        Ok(())
     }
 
     /// Writes the head in `out`, and then `body` with the trailers that were `declared`. If the body fails, `out`
