@@ -49,7 +49,7 @@ controller:
   statusPage: false
   # Maximum status and Event writes per second. A new Ingress takes two writes; serving it waits for neither.
   statusWritesPerSecond: 50
-  # error, warn, info, debug or trace, or a filter such as `info,controller=debug`. Empty means info.
+  # error, warn, info or debug, or a filter such as `info,controller=debug`. Empty means info.
   logLevel: ""
   # Annotations of the Deployment.
   annotations: {}

@@ -1,7 +1,7 @@
 //! Converts an upstream response into the response to the client.
 
 use http::header::SET_COOKIE;
-use http::{Response, StatusCode};
+use http::{HeaderName, Response, StatusCode};
 use hyper::body::Body;
 use router::Reason;
 
@@ -11,6 +11,8 @@ use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::for_client;
 use crate::telemetry::RequestRecord;
 use crate::upstream::UpstreamResponse;
+
+const X_ACCEL_REDIRECT: HeaderName = HeaderName::from_static("x-accel-redirect");
 
 impl ForwardContext<'_> {
     pub(super) fn respond(
@@ -48,7 +50,7 @@ impl ForwardContext<'_> {
             return requested.open(InFlight { record, lease }, response, idle_ms);
         }
         record.set_status(response.status());
-        if response.headers().contains_key("x-accel-redirect") {
+        if response.headers().contains_key(X_ACCEL_REDIRECT) {
             record.explain("X-Accel-Redirect is not supported and was removed");
         }
         let buffered =

@@ -74,9 +74,10 @@ impl<'a> PendingAttempt<'a> {
 
     /// Records a response head.
     pub(super) fn responded<B>(mut self, response: &Response<B>) {
+        const GRPC_STATUS: http::HeaderName = http::HeaderName::from_static("grpc-status");
         self.failure = None;
         // A gRPC call that fails immediately has status 200 and no trailers.
-        let is_grpc_error = response.headers().get("grpc-status").is_some_and(|status| status != "0");
+        let is_grpc_error = response.headers().get(GRPC_STATUS).is_some_and(|status| status != "0");
         let is_readmitted = self.member.health().record_response(response.status().as_u16() >= 400 || is_grpc_error);
         if is_readmitted {
             let namespace = &*self.pool.account.namespace;
