@@ -63,6 +63,28 @@ async fn a_stale_connection_is_retried_for_idempotent_requests() {
 }
 
 #[tokio::test]
+async fn a_retry_sends_the_same_head() {
+    for header in ["X-Mixed-Case: 1", "Content-Length: 0", "Authorization: NTLM a", "Connection: upgrade\r\nUpgrade: a"]
+    {
+        let (heads, mut received) = tokio::sync::mpsc::unbounded_channel();
+        let member = || {
+            let heads = heads.clone();
+            scripted(move |_, mut stream| {
+                let heads = heads.clone();
+                async move { heads.send(read_head(&mut stream).await).unwrap() }
+            })
+        };
+        let (mut fixture, (one, _), (two, _)) = (Fixture::new().await, member().await, member().await);
+        fixture.serve("a.example", &[&one, &two], |_| {}).await;
+        let request = format!("GET /?a HTTP/1.1\r\nHost: a.example\r\n{header}\r\n\r\n");
+        assert_eq!(send(&mut connect(fixture.http).await, &request).await.status, 502);
+        let first = received.try_recv().unwrap();
+        assert!(first.contains(header.lines().last().unwrap()), "{first}");
+        assert_eq!(received.try_recv().unwrap(), first);
+    }
+}
+
+#[tokio::test]
 async fn a_non_idempotent_or_streamed_request_is_not_resent() {
     for request in [
         "POST / HTTP/1.1\r\nHost: a.example\r\nContent-Length: 0\r\n\r\n",
