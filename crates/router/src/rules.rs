@@ -195,7 +195,7 @@ impl Alias {
         let rejects_path_info = || {
             let Some(stem) = path.strip_suffix(b".php/") else { return false };
             let directory = &stem[..stem.iter().rposition(|byte| *byte == b'/').unwrap_or(0)];
-            probe(directory, b"/a.php/") && probe(directory, b"/z9.php/") && !probe(stem, b".hph/")
+            probe(directory, b"/a.php/") && probe(directory, b"/zyx.php/") && !probe(stem, b".hph/")
         };
         matches(path) && !(self.adds_slash && (rejects_slash() || rejects_path_info()))
     }

@@ -313,12 +313,13 @@ impl Rule {
             PathRule::Literal(literal) => literal,
         };
         // A host can have thousands of regexes, and each is compared with every interpretation and alias of the path.
-        if request.budget.take(2 + literal.text.len().min(request.path().len()) / 8).is_err() {
-            return false;
-        }
-        request
-            .encodings()
-            .any(|path| if request.any_case { literal.admits_in_any_case(path) } else { literal.admits(path) })
+        let admits = |path: &[u8]| {
+            let common =
+                literal.text.bytes().zip(path).take_while(|(one, other)| one.eq_ignore_ascii_case(other)).count();
+            request.budget.take(common / 8).is_ok()
+                && if request.any_case { literal.admits_in_any_case(path) } else { literal.admits(path) }
+        };
+        request.budget.take(1).is_ok() && request.encodings().any(admits)
     }
 
     /// Evaluates the regex of the path, if it has one.

@@ -106,5 +106,6 @@ fn literal_prefixes_take_steps_in_every_interpretation_and_alias() {
         assert_eq!(find_path(routes(namespace, 3), &format!("/{directory}/a")).0, Ok(Some("open".to_owned())));
         assert_eq!(find_path(routes(namespace, 3), &ambiguous).0, Err(MatchError::OverBudget(OverBudget)));
     }
+    assert_eq!(find_path(routes("other", 3), &format!("/b{ambiguous}")).0, Ok(Some("open".to_owned())));
     assert_eq!(find_path(routes("other", 1), &ambiguous), (Ok(Some("open".to_owned())), 0));
 }

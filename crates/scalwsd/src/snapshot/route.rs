@@ -161,9 +161,10 @@ impl SubrequestRouter for MatchedHost<'_> {
         origin: &Origin<'_>,
         request: &mut Request<Bytes>,
     ) -> Result<&Pool, String> {
-        // Header matches and canaries are ignored, so that a client cannot choose its authentication service.
+        // Header matches and canaries are ignored, so that a client cannot choose its authentication service. For the
+        // same reason, a path fails if it could be that of any other route, even an open one.
         let found = self
-            .route_by_access(info.method, info.path, &HeaderMap::new(), info.query(), info.budget, access)
+            .route(info.method, info.path, &HeaderMap::new(), info.query(), info.budget)
             .map_err(|e| e.to_string())?;
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;

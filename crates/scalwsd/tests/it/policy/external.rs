@@ -175,13 +175,14 @@ async fn a_same_host_subrequest_needs_an_unauthenticated_forward_route() {
 }
 
 #[tokio::test]
-async fn a_same_host_subrequest_may_use_the_alias_of_an_open_route_only() {
+async fn the_spelling_of_a_path_does_not_select_another_same_host_service() {
     let mut guarded = Guarded::new().await;
-    guarded.set_policy(external_auth(json!({"pool": null, "target": [{"text": "/oauth2/Auth"}]}))).await;
     let service = || act(Action::Forward(forward_to("auth")));
-    for (alias, status) in [(service(), 200), (guarded_route(), 500)] {
-        guarded.routes(vec![("/", guarded_route()), ("/oauth2", service()), ("/oauth2/auth", alias)]).await;
-        assert_eq!(guarded.get(&[]).await.status, status);
+    for (path, status) in [("/auth/admin", 200), ("/auth/ADMIN", 500), ("/auth/admin;x", 500), ("/auth/admin%5Cx", 500)]
+    {
+        guarded.set_policy(external_auth(json!({"pool": null, "target": [{"text": path}]}))).await;
+        guarded.routes(vec![("/", guarded_route()), ("/auth", service()), ("/auth/admin", service())]).await;
+        assert_eq!(guarded.get(&[]).await.status, status, "{path}");
     }
 }
 

@@ -106,7 +106,7 @@ async fn a_rule_covers_the_aliases_of_a_path_unless_it_only_rejects_a_spelling()
         (json!({"regex": "[^a-z/]"}), "/A", "", "/a /a/"),
         (json!({"regex": "^/files/.*/$"}), "/files/a/", "/FILES/a/", "/files/a /files/A/b"),
         (json!({"regex": r"\.php/"}), "/a.php/b", "/a.PHP/b", "/a.php /b/index.php"),
-        (json!({"regex": r"^/app/.+\.php/"}), "/app/a.php/b", "", "/app/a.php"),
+        (json!({"regex": r"^/app/[a-z]+\.php/"}), "/app/a.php/b", "", "/app/a.php"),
         (json!({"regex": r"^/users/[^/]+/|\.php/"}), "/a.php/b", "/users/a.php", "/a.php"),
         (json!({"regex": r"^/a[a-z]*\.php/"}), "/admin.php/b", "/admin.php /a.php", "/b.php"),
     ] {
