@@ -33,7 +33,8 @@ kubectl -n scalws-system logs -l app.kubernetes.io/component=controller --tail=-
 ```
 
 An `error` probably needs an operator. After a `warn`, the process continues with its current state. `info`, the
-default level, reports state changes. The `debug` and `trace` events are not stable and are not listed here.
+default level, reports state changes. The `debug` events are not stable and are not listed here. There are no `trace`
+events.
 
 `SCALWS_LOG` sets the filter, for example `warn` or `info,controller::source=debug`. Events with `repeats` set to true
 come from retry loops. They are logged once a minute while their non-numeric fields stay the same, for at most 100

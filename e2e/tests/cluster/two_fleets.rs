@@ -224,8 +224,7 @@ fn signature(token: &str) -> Result<&str> {
 }
 
 fn last(text: &str) -> String {
-    let lines: Vec<_> =
-        text.lines().rev().filter(|line| !line.contains("TRACE") && !line.contains("DEBUG")).take(20).collect();
+    let lines: Vec<_> = text.lines().rev().filter(|line| !line.contains("DEBUG")).take(20).collect();
     lines.into_iter().rev().collect::<Vec<_>>().join("\n")
 }
 
@@ -419,9 +418,9 @@ fn two_fleets_trust_the_same_controllers_and_no_secret_shows_outside_of_its_flee
     seen.extend(outputs(&fixture)?);
     seen.extend(of_processes()?);
     let says_little =
-        |(place, bytes): &&Artifact| place.ends_with("log") && !String::from_utf8_lossy(bytes).contains("TRACE");
+        |(place, bytes): &&Artifact| place.ends_with("log") && !String::from_utf8_lossy(bytes).contains("DEBUG");
     let quiet = seen.iter().find(says_little);
-    ensure!(quiet.is_none(), "trace logging is off in {:?}", quiet.map(|(place, _)| place));
+    ensure!(quiet.is_none(), "debug logging is off in {:?}", quiet.map(|(place, _)| place));
     let bytes = search.none_in(&seen)?;
     eprintln!("{bytes} bytes of {} outputs, no secret in them", seen.len());
     a_deleted_default_fleet_keeps_its_configuration(&mut fixture, &fourth[0])

@@ -126,7 +126,7 @@ async fn keys_and_passwords_never_leak() -> Result<()> {
     up.signal(Signal::TERM)?;
     let (status, log) = up.ended(e2e::process::STOP)?;
     ensure!(status.success(), "{status}");
-    ensure!(log.contains("TRACE"), "trace logging is off");
+    ensure!(log.contains(" DEBUG "), "debug logging is off");
     ensure!(!log.contains("panicked"), "a process panicked");
     seen.push(("log".to_owned(), log.into_bytes()));
     seen.extend(files(&shop.state())?);

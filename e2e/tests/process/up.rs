@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{TcpListener, UdpSocket};
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -331,10 +332,16 @@ async fn killed_processes_are_restarted() -> Result<()> {
 fn a_blocked_log_pipe_stops_neither_updates_nor_restarts() -> Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let shop = Shop::copy()?;
-    // Trace logging fills the pipe quickly.
-    let options = Options { replicas: 1, log: Some("trace".to_owned()), ..Options::default() };
+    let options = Options { replicas: 1, log: Some("debug".to_owned()), ..Options::default() };
     let up = shop.up(&options)?;
     let blocked = up.block_logs();
+    // Each failed handshake logs a line, until the pipe and the queue are full.
+    for _ in 0..3_000 {
+        let mut stream = TcpStream::connect(("127.0.0.1", up.file().https))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.write_all(b"\x16\x03\x01\x00\x04\x01\x00\x00\x00")?;
+        stream.read_to_end(&mut Vec::new())?;
+    }
     for turn in 0..40 {
         let (service, port) = if turn % 2 == 0 { ("web", 80) } else { ("assets", 8080) };
         shop.write("shop/new.yaml", &ingress("shop", "new", "new.example.com", service, port))?;
