@@ -269,9 +269,11 @@ impl<F> Index<F> {
     pub(crate) fn first(&self, request: &Request<'_>, is_eligible: impl Fn(&Entry<F>) -> bool) -> Option<&Entry<F>> {
         let matches = |entry: &Entry<F>| {
             let rule = entry.rule();
-            request.namespace.is_none_or(|namespace| namespace == entry.namespace())
+            // An ineligible route must take no steps. The search for aliases is within one namespace, and its
+            // `is_eligible` is expensive.
+            request.namespace.map_or_else(|| is_eligible(entry), |namespace| namespace == entry.namespace())
                 && rule.matches_literal(request)
-                && is_eligible(entry)
+                && (request.namespace.is_none() || is_eligible(entry))
                 && rule.matches_pattern(request)
                 && rule.matches_conditions(request)
         };

@@ -42,11 +42,12 @@ fn find_path(routes: Vec<Match>, path: &str) -> (Result<Option<String>, MatchErr
         let source = ObjectRef { kind: "HTTPRoute".into(), namespace: namespace.as_str().into(), name: "r".into() };
         let name = FragmentName { source, domain: Domain::any(), variant: number.to_string() };
         let listeners = vec![ListenerName::tcp(80)];
+        let exclusive = namespace == "exclusive";
         let claims = Claims {
             listeners,
             host: Domain::any(),
-            hostname: None,
-            exclusive: false,
+            hostname: exclusive.then(|| serde_json::from_value("a.io".into()).expect("a domain")),
+            exclusive,
             trusted: Vec::new(),
             grpc: false,
             matches: vec![one],
@@ -108,4 +109,11 @@ fn literal_prefixes_take_steps_in_every_interpretation_and_alias() {
     }
     assert_eq!(find_path(routes("other", 3), &format!("/b{ambiguous}")).0, Ok(Some("open".to_owned())));
     assert_eq!(find_path(routes("other", 1), &ambiguous), (Ok(Some("open".to_owned())), 0));
+}
+
+#[test]
+fn a_route_spends_nothing_on_the_exclusive_hostname_of_another_namespace() {
+    for costly in costly_routes(2) {
+        assert_eq!(find(vec![costly, route("exclusive", 1, prefix("/b"))]), (Ok(None), 0));
+    }
 }
