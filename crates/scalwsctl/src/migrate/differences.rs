@@ -35,8 +35,8 @@ pub(super) const GLOBAL: [Global; 7] = [
     },
     Global {
         name: "ambiguous-paths",
-        text: "a path returns 400 if a backend could interpret it (through %2F, //, ;, %0A, case or a trailing slash) \
-         as that of a route with other access control or in another namespace",
+        text: "a path returns 400 if a backend could interpret it (through %2F, //, ; or %0A) as that of a route \
+         with other access control or in another namespace; within a namespace, case and a trailing slash count too",
         applies: |_| true,
     },
     Global {
