@@ -318,20 +318,19 @@ async fn retry_after_is_honored() {
 async fn bookmarks_spare_a_list_after_a_quiet_time() {
     let controller = Controller::start(shop(), &settings()).await;
     controller.ready().await;
+    controller.until("the list is complete", async |c| c.watch("ConfigMap").state == State::Watching).await;
+    let listed_at = controller.watch("ConfigMap").last_activity;
     controller.api.with(|server| {
         server.skip_versions(1_000);
         server.send_bookmarks();
     });
-    controller.apply(ingress("after"));
-    controller.until_has("Ingress/shop/after").await;
-    let last_activity = controller.watch("ConfigMap").last_activity;
-    controller.until("bookmarks came", async |c| c.watch("ConfigMap").last_activity >= last_activity).await;
+    controller.until("the bookmark arrived", async |c| c.watch("ConfigMap").last_activity > listed_at).await;
+    // After the compaction, a watch can resume only from the version of the bookmark.
     controller.api.with(|server| {
-        server.send_bookmarks();
+        server.compact();
         server.end_watches(None);
     });
     controller.until("watches restarted", async |c| c.restarts("ConfigMap", "ended") == 1).await;
-    controller.api.with(Server::compact);
     controller.apply(config_map("new", "1"));
     controller.until_has("ConfigMap/shop/new").await;
     assert_eq!(controller.watch("ConfigMap").counts.lists, 1);
