@@ -25,6 +25,8 @@ const WHAT: &str = "the comparison with nginx";
 const PAGE: &str = include_str!("../../../../../docs/reference/differences-from-nginx.md");
 /// The minimum number of seeds, which covers every class of difference.
 const SEEDS: u64 = 30;
+/// Seeds with rare cases: a protected route that a redirect outranks, and a dot segment before a trailing slash.
+const RARE_SEEDS: [u64; 2] = [527, 610];
 /// The number of requests per seed.
 const REQUESTS: u64 = 200;
 /// Response fields that describe the server, the connection or its error page, and are not compared.
@@ -37,7 +39,7 @@ type Seen = BTreeMap<String, String>;
 fn start_nginx(fixture: &IngressFixture, ingresses: &[Ingress]) -> Result<ChildGuard> {
     let identity = fixture.certificates.named("self-made")?;
     fs::write(fixture.path("tls.pem"), identity.key.serialize_pem() + &identity.chain)?;
-    run_nginx(fixture, &render::configuration(ingresses, &fixture.pods), render::port(443, AMENDMENTS.len()))
+    run_nginx(fixture, &render::configuration(ingresses, &fixture.pods), render::port(443, render::WITHOUT_REDIRECTS))
 }
 
 /// Starts nginx and waits until it listens on `port`.
@@ -85,9 +87,9 @@ fn see(fixture: &IngressFixture, request: &Request, port: u16) -> Result<Seen> {
     Ok(seen)
 }
 
-/// Returns the checks of the location that nginx, with all amendments, chooses for a path.
-fn checks(fixture: &IngressFixture, request: &Request, path: &str) -> Result<BTreeSet<String>> {
-    let port = render::port(request.port, AMENDMENTS.len());
+/// Returns the checks of the location that a variant of the nginx servers chooses for a path.
+fn checks(fixture: &IngressFixture, request: &Request, path: &str, variant: usize) -> Result<BTreeSet<String>> {
+    let port = render::port(request.port, variant);
     let reply = fixture.send(&Request { port, target: path.to_owned(), ..request.clone() })?;
     Ok(reply.fields.get("x-checks").unwrap_or_default().split_whitespace().map(str::to_owned).collect())
 }
@@ -105,9 +107,13 @@ fn explain(fixture: &IngressFixture, request: &Request, ours: &Seen) -> Result<R
         let written = request.target.split('?').next().unwrap_or_default();
         let mut other_checks = BTreeSet::new();
         for path in normalization::interpretations(written) {
-            other_checks.extend(checks(fixture, request, &path)?);
+            other_checks.extend(checks(fixture, request, &path, AMENDMENTS.len())?);
+            if theirs.contains_key("> @pod") {
+                // A redirect that outranks a protected route does not open its path.
+                other_checks.extend(checks(fixture, request, &path, render::WITHOUT_REDIRECTS)?);
+            }
         }
-        let bypasses = !other_checks.is_subset(&checks(fixture, request, written)?);
+        let bypasses = !other_checks.is_subset(&checks(fixture, request, written, AMENDMENTS.len())?);
         let with_tilde = Request { target: request.target.replace("%0A", "~"), ..request.clone() };
         let with_tilde = see(fixture, &with_tilde, render::port(request.port, AMENDMENTS.len()))?;
         let path = &normalization::Path { written, bypasses, with_tilde };
@@ -148,7 +154,7 @@ fn nginx_behaves_the_same_except_as_documented() -> Result<()> {
         return Ok(());
     }
     let Some(fixture) = IngressFixture::start(WHAT)? else { return Ok(()) };
-    let mut seeds: Vec<u64> = (0..scaled(SEEDS, 1_000)).collect();
+    let mut seeds: BTreeSet<u64> = (0..scaled(SEEDS, 1_000)).chain(RARE_SEEDS).collect();
     if let Ok(list) = std::env::var("SCALWS_NGINX_SEEDS") {
         seeds = list.split(',').map(str::parse).collect::<Result<_, _>>()?;
     }

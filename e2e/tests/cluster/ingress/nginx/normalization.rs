@@ -22,6 +22,8 @@ pub(super) fn interpretations(path: &str) -> BTreeSet<String> {
         path.split(';').next().unwrap_or_default().to_owned(),
         path.replace("%0A", ""),
         after_authority.unwrap_or(path).to_owned(),
+        // nginx would resolve `/a/.` to `/a/`, which restores the trailing slash.
+        without_dot_segments(path),
         path.to_owned(),
     ];
     // `/Bar` is the only generated route with an upper-case letter.
@@ -54,12 +56,7 @@ pub(super) const SPELLINGS: [(&str, Explains); 7] = [
         let has_dots = |path: &str| path.split(['/', '?']).any(|segment| segment == ".." || segment == ".");
         is_refused(ours) && !has_dots(path) && theirs.get("> @target").is_some_and(|target| has_dots(target))
     }),
-    ("DotsResolved", |_, theirs, ours| {
-        let resolved = |target: &str| {
-            ["/./", "/y/../", "/y/%2e%2E/"].iter().fold(target.to_owned(), |target, dots| target.replace(dots, "/"))
-        };
-        changed(theirs, &["> @target"], resolved) == *ours
-    }),
+    ("DotsResolved", |_, theirs, ours| changed(theirs, &["> @target"], without_dot_segments) == *ours),
     ("EscapesInGroups", |Path { written: path, .. }, theirs, ours| {
         path.contains(['%', '&', ';'])
             && is_rewritten(path, theirs)
@@ -92,6 +89,11 @@ fn changed(seen: &Seen, names: &[&str], change: impl Fn(&str) -> String) -> Seen
     let mut seen = seen.clone();
     seen.iter_mut().filter(|(name, _)| names.contains(&name.as_str())).for_each(|(_, value)| *value = change(value));
     seen
+}
+
+/// Resolves the dot segments that generated requests contain.
+fn without_dot_segments(target: &str) -> String {
+    ["/./", "/y/../", "/y/%2e%2E/"].iter().fold(target.to_owned(), |target, dots| target.replace(dots, "/"))
 }
 
 fn decoded(text: &str) -> String {

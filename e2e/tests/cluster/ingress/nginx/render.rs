@@ -63,22 +63,26 @@ pub(super) const HEADERS: [(&str, &str); 10] = [
     ("Connection", ""),
 ];
 
-/// Returns the port of the nginx server that has the first `amendments` amendments.
-pub(super) fn port(public: u16, amendments: usize) -> u16 {
-    10_000 + public + amendments as u16
+/// The variant that has all amendments, but none of the locations that only redirect.
+pub(super) const WITHOUT_REDIRECTS: usize = AMENDMENTS.len() + 1;
+
+/// Returns the port of a variant of the nginx servers, which is a number of amendments or [`WITHOUT_REDIRECTS`].
+pub(super) fn port(public: u16, variant: usize) -> u16 {
+    10_000 + public + variant as u16
 }
 
-/// All servers, once for each number of amendments.
+/// All servers, once for each variant.
 pub(super) fn configuration(all: &[Ingress], pods: &Pods) -> String {
     let mut out = FRAME.to_owned();
     let has_tls = |host: &str| all.iter().any(|ingress| ingress.host == host && ingress.tls);
-    for count in 0..=AMENDMENTS.len() {
-        let listen = format!("listen {}; listen {} ssl;", port(80, count), port(443, count));
+    for variant in 0..=WITHOUT_REDIRECTS {
+        let amendments = &AMENDMENTS[..variant.min(AMENDMENTS.len())];
+        let listen = format!("listen {}; listen {} ssl;", port(80, variant), port(443, variant));
         out += &format!("server {{ {listen} return 404; }}\n");
         for name in all.iter().map(|ingress| ingress.host).collect::<BTreeSet<_>>() {
             let ingresses = all.iter().filter(|ingress| ingress.host == name).collect();
             let tls = has_tls(name) || name.split_once('.').is_some_and(|(_, parent)| has_tls(&format!("*.{parent}")));
-            let host = Host { name, ingresses, tls, amendments: &AMENDMENTS[..count], pods };
+            let host = Host { name, ingresses, tls, amendments, omits_redirects: variant == WITHOUT_REDIRECTS, pods };
             out.extend(
                 [host.server()].into_iter().chain(host.twin()).map(|body| format!("server {{ {listen} {body} }}\n")),
             );
@@ -93,6 +97,7 @@ struct Host<'a> {
     ingresses: Vec<&'a Ingress>,
     tls: bool,
     amendments: &'a [Amendment],
+    omits_redirects: bool,
     pods: &'a Pods,
 }
 
@@ -111,6 +116,11 @@ impl Location<'_> {
 
     fn rewrite(&self) -> Option<&'static str> {
         self.get("rewrite-target").filter(|target| *target != self.path)
+    }
+
+    fn only_redirects(&self) -> bool {
+        self.get("temporal-redirect").or(self.get("permanent-redirect")).is_some()
+            || self.rewrite().is_some_and(|target| target.starts_with("http"))
     }
 
     fn is_expression(&self) -> bool {
@@ -163,6 +173,9 @@ impl Host<'_> {
             all.iter().flat_map(|one| self.literals(one, &all).into_iter().map(move |matcher| (matcher, one))).collect()
         };
         for (matcher, location) in &matchers {
+            if self.omits_redirects && location.only_redirects() {
+                continue;
+            }
             let body = [self.guard(location), self.headers(location), self.action(location)].concat();
             out += &format!("location {matcher} {{ set $checks \"{}\"; {body} }}\n", self.checks(location));
         }
