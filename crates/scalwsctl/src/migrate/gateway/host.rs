@@ -50,12 +50,10 @@ pub(super) fn convert<'a>(
     {
         return Err(format!("a listener for {domain} would take names with more labels from the protected catch-all"));
     }
-    // A rule that redirects has no policies, so the proxy would not reject `/admin;x` on a rule for `/`.
+    // A rule that redirects is not a check, so a rule for `/` would serve `/ADMIN` and `/admin;x` in plain HTTP.
     let redirects = || host.routes.iter().filter_map(|route| route.action).map(|route| route.to_https.is_some());
-    if host.is_protected && redirects().any(|it| it) && !redirects().all(|it| it) {
-        return Err(format!(
-            "{domain} has access control or a path that returns 503, and only some of its paths redirect to HTTPS"
-        ));
+    if redirects().any(|it| it) && !redirects().all(|it| it) {
+        return Err(format!("only some paths of {domain} redirect to HTTPS; give its Ingresses the same ssl-redirect"));
     }
     let rules = RuleBuilder { input, specs, output, client_certificate: None };
     HostBuilder { input, domain, host, first, rules }.build()

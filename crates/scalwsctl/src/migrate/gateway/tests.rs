@@ -300,16 +300,10 @@ fn reaches_backend(explanation: &Explanation) -> bool {
 fn was_more_protected(converted: &Converted, request: &Request, after: &Explanation) -> bool {
     let before = explain(&converted.before, request);
     let plain = request.target.replace(";x", "").replace("//", "/");
-    let lower = Request { target: request.target.to_ascii_lowercase(), tls: false, ..request.clone() };
-    let lower_requires_https = || summary(&explain(&converted.before, &lower), &lower).ends_with("to HTTPS");
     match before.outcomes[0].outcome {
         // An ambiguous path was rejected for the sake of the route that a backend could take it for.
         Outcome::Response { status: 400, .. } if plain != request.target => {
             was_more_protected(converted, &Request { target: plain, tls: true, ..request.clone() }, after)
-        }
-        // Another case was rejected for a route that redirects to HTTPS, which alone is not access control.
-        Outcome::Response { status: 400, .. } if lower.target != request.target && lower_requires_https() => {
-            was_more_protected(converted, &Request { tls: true, ..lower }, after)
         }
         Outcome::Response { status: 400 | 403 | 503, .. } | Outcome::Closed { .. } => true,
         _ => before.conditions.iter().any(|condition| !after.conditions.contains(condition)),
@@ -319,8 +313,7 @@ fn was_more_protected(converted: &Converted, request: &Request, after: &Explanat
 #[test]
 fn routes_handle_requests_as_the_ingresses_did_or_the_difference_is_reported() {
     let (mut ingresses, mut replaced, mut same, mut different, mut failures) = (0, 0, 0, 0, Vec::new());
-    // Seed 1310 has a path that only an HTTPS redirect distinguishes from the rest of its host.
-    for seed in BTreeSet::from_iter((0..testkit::scaled(120, 2_000)).chain([1310])) {
+    for seed in 0..testkit::scaled(120, 2_000) {
         let rng = &mut StdRng::seed_from_u64(seed);
         let objects = random_ingresses(rng);
         let converted = convert(&objects);
@@ -402,10 +395,13 @@ fn other_spellings_of_a_protected_rewrite_do_not_fall_to_a_wider_route() {
 }
 
 #[test]
-fn a_protected_path_does_not_lose_its_ambiguous_spellings_to_plain_http() {
-    let admin = with_tls(at("a/admin", "/[a-z]+min", &[BASIC, &[("use-regex", "true")]].concat()));
-    let converted = convert(&[admin, at("a/site", "/", &[("ssl-redirect", "false")])]);
-    assert!(converted.said("gateway").contains("only some of its paths redirect"), "{:?}", converted.plan.remarks);
+fn a_path_that_requires_https_does_not_lose_its_ambiguous_spellings_to_plain_http() {
+    let protected = at("a/admin", "/[a-z]+min", &[BASIC, &[("use-regex", "true")]].concat());
+    for admin in [protected, at("a/admin", "/admin", &[])] {
+        let converted = convert(&[with_tls(admin), at("a/site", "/", &[("ssl-redirect", "false")])]);
+        assert!(converted.said("gateway").contains("only some paths of h.test"), "{:?}", converted.plan.remarks);
+        assert!(converted.plan.replaced.is_empty());
+    }
 }
 
 #[test]
