@@ -104,6 +104,6 @@ impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> Replay<B> {
 
 impl<B> Shared<B> {
     fn unread(&self, offset: usize) -> &[u8] {
-        self.kept.as_ref().and_then(|kept| kept.as_ref().get(offset..)).unwrap_or_default()
+        self.kept.as_ref().map_or(&[], |kept| kept.chunk_at(offset))
     }
 }

@@ -311,7 +311,7 @@ impl UnreadBody {
         let mut trailers = None;
         while let Some(frame) = timeout(self.read_timeout, incoming.frame()).await.map_err(|_| BodyError::TimedOut)? {
             match frame?.into_data() {
-                Ok(data) if buffer.as_ref().len() + data.len() > max_bytes => return Err(BodyError::TooLarge),
+                Ok(data) if buffer.len() + data.len() > max_bytes => return Err(BodyError::TooLarge),
                 Ok(data) => buffer.push(&data).then_some(()).ok_or_else(|| no_buffer_space(account))?,
                 Err(frame) => trailers = frame.into_trailers().ok(),
             }
