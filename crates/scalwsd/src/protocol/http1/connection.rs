@@ -20,6 +20,7 @@ use hyper::body::{Body, Frame};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::task::coop::{self, unconstrained};
+use tokio_util::io::poll_read_buf;
 
 use super::decode::Decoder;
 use super::{Framing, encode, head};
@@ -30,12 +31,14 @@ use crate::protocol::socket::Socket;
 pub(crate) const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 /// The maximum bytes of one read.
 const READ_BYTES: usize = 64 << 10;
+/// A longer read is not copied, because the allocator would round the copy up to `READ_BYTES` anyway.
+const COPY_BYTES: usize = 56 << 10;
 /// Frames that are ready together are copied into one write, up to this many bytes.
 const COALESCE_BYTES: usize = 16 << 10;
 
 thread_local! {
-    /// Every read lands here and is copied out, so that an allocation is only as large as its data.
-    static SCRATCH: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_BYTES].into());
+    /// Every read lands here. A short one is copied out, so that an allocation is only as large as its data.
+    static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
 /// A shared handle to a connection. As `AsyncRead` and `AsyncWrite`, it carries raw bytes: those after an
@@ -93,12 +96,17 @@ impl Shared {
             self.input = Bytes::new();
         }
         SCRATCH.with_borrow_mut(|scratch| {
-            let mut read = ReadBuf::new(scratch);
-            ready!(self.socket()?.poll_read(cx, &mut read))?;
-            let mut input = BytesMut::from(std::mem::take(&mut self.input));
-            input.extend_from_slice(read.filled());
-            self.input = input.freeze();
-            Poll::Ready(Ok(read.filled().len()))
+            scratch.clear();
+            scratch.reserve_exact(READ_BYTES);
+            let length = ready!(poll_read_buf(self.socket()?, cx, scratch))?;
+            if length > COPY_BYTES && self.input.is_empty() {
+                self.input = std::mem::take(scratch).into();
+            } else {
+                let mut input = BytesMut::from(std::mem::take(&mut self.input));
+                input.extend_from_slice(scratch);
+                self.input = input.freeze();
+            }
+            Poll::Ready(Ok(length))
         })
     }
 
@@ -527,6 +535,20 @@ mod tests {
             peer.write_all(rest.as_bytes()).await.unwrap();
             drop(peer);
             assert_eq!(head.await.unwrap().map(drop).map_err(|status| status.as_u16()), expected, "{rest:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn short_and_long_reads_follow_the_unparsed_input_and_nothing_from_another_connection() {
+        for (letter, length) in [("a", READ_BYTES), ("b", 1), ("c", COPY_BYTES + 1), ("d", 5 * READ_BYTES)] {
+            for unparsed in ["", "unparsed"] {
+                let (connection, mut peer) = connected(unparsed).await;
+                tokio::spawn(async move { peer.write_all(letter.repeat(length).as_bytes()).await });
+                while poll_fn(|cx| connection.0.lock().poll_fill(cx)).await.unwrap() > 0 {}
+                let input = std::mem::take(&mut connection.0.lock().input);
+                assert!(input == unparsed.to_owned() + &letter.repeat(length), "{length} bytes after {unparsed:?}");
+                assert!(length > 1 || input.try_into_mut().unwrap().capacity() < 100);
+            }
         }
     }
 
