@@ -53,7 +53,8 @@ pub(super) fn convert<'a>(
     // A rule that redirects is not a check, so a rule for `/` would serve `/ADMIN` and `/admin;x` in plain HTTP.
     let redirects = || host.routes.iter().filter_map(|route| route.action).map(|route| route.to_https.is_some());
     if redirects().any(|it| it) && !redirects().all(|it| it) {
-        return Err(format!("only some paths of {domain} redirect to HTTPS; give its Ingresses the same ssl-redirect"));
+        let fix = "give its Ingresses the same ssl-redirect and force-ssl-redirect";
+        return Err(format!("only some paths of {domain} redirect to HTTPS; {fix}"));
     }
     let rules = RuleBuilder { input, specs, output, client_certificate: None };
     HostBuilder { input, domain, host, first, rules }.build()

@@ -303,7 +303,7 @@ fn was_more_protected(converted: &Converted, request: &Request, after: &Explanat
     match before.outcomes[0].outcome {
         // An ambiguous path was rejected for the sake of the route that a backend could take it for.
         Outcome::Response { status: 400, .. } if plain != request.target => {
-            was_more_protected(converted, &Request { target: plain, tls: true, ..request.clone() }, after)
+            was_more_protected(converted, &Request { target: plain, ..request.clone() }, after)
         }
         Outcome::Response { status: 400 | 403 | 503, .. } | Outcome::Closed { .. } => true,
         _ => before.conditions.iter().any(|condition| !after.conditions.contains(condition)),
