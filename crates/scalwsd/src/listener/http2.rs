@@ -1,6 +1,6 @@
 //! Serves HTTP/2 on a client connection. It uses h2 directly, because hyper hides flow control.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use config::ClientLimits;
+use futures_util::future::Either;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream};
@@ -74,12 +75,16 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
     let mut connection = handshake??;
     let mut shutdown = pin!(async {
         tokio::select! {
+            biased;
             () = stopped(&handler.draining) => {}
             () = peer.shutdown_requested.notified() => {}
         }
     });
     // Streams run in this task, so that the responses that become ready together share one write.
     let mut streams = FuturesUnordered::new();
+    // The set wakes this task again whenever it has polled all its futures, which with one stream is every time. A
+    // placeholder that is never woken prevents that.
+    streams.push(Either::Left(pending()));
     let mut timer = pin!(sleep(limits.keep_alive_timeout()));
     let mut is_idle = true;
     let mut is_closing = false;
@@ -96,12 +101,13 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
                 is_multiplexing = true;
                 charge.set_multiplexing();
             }
-            streams.push(box_in_place(|| serve_stream(request, respond, &context)));
+            streams.push(Either::Right(box_in_place(|| serve_stream(request, respond, &context))));
             is_idle = false;
         }
         while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
         have_streams_run = poll_turn(cx).is_ready();
-        if !is_idle && streams.is_empty() {
+        let has_only_placeholder = streams.len() == 1;
+        if !is_idle && has_only_placeholder {
             is_idle = true;
             let idle_timeout = if is_closing { limits.send_timeout() } else { limits.keep_alive_timeout() };
             timer.as_mut().reset(Instant::now() + idle_timeout);
