@@ -287,7 +287,8 @@ mod tests {
 
     #[test]
     fn stored_bytes_never_move_and_are_charged_until_the_last_segment_is_dropped() {
-        let (quota, namespace) = (Quota::new(4 << 20), "shop".into());
+        let quota = Quota::new(4 << 20);
+        let namespace = "shop".into();
         let mut buffer = MemoryBuffer::new(quota.share(&namespace), MEMORY_MAX);
         assert!(buffer.push(b"x"));
         let address = buffer.chunk_at(0).as_ptr();
