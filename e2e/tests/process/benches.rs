@@ -84,6 +84,25 @@ fn the_counts_benchmark_measures_every_stage() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_benchmark_that_cannot_start_its_cluster_fails() -> Result<()> {
+    let commands = [
+        "combined --short",
+        "cluster --only=ingress",
+        "cluster --only=gateway",
+        "cluster --only=listener-sets",
+        "cluster --only=cold-start",
+        "outage",
+    ];
+    for command in commands {
+        // The scripts of the cluster find none of their tools.
+        let output = Command::new(env!("CARGO_BIN_EXE_bench")).args(command.split(' ')).env("PATH", "").output()?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.code() == Some(1) && errors.contains("not run: "), "bench {command}: {output:?}");
+    }
+    Ok(())
+}
+
 mod nightly {
     use super::*;
 

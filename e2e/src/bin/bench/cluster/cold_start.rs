@@ -28,8 +28,8 @@ type Figures = [f64; 7];
 /// Alternates with the binaries in `baseline` in one cluster, because creating the objects takes minutes.
 pub(super) fn run(options: &Options, baseline: Option<&Path>) -> Result<()> {
     let what = "bench cluster --only cold-start";
-    let Some(crds) = gateway_api_crds(what, "v1.7.0/standard") else { return Ok(()) };
-    let Some(environment) = &Environment::start(what, 1, TIMES)? else { return Ok(()) };
+    let crds = gateway_api_crds(what, "v1.7.0/standard").context("the Gateway API CRDs are missing")?;
+    let environment = &Environment::start(what, 1, TIMES)?.context("failed to start a cluster")?;
     environment.plane.install_crds(&crds)?;
     let (runtime, routes) = (&environment.runtime, options.cold_routes);
     let workload = runtime.block_on(Workload::create(environment.client.clone(), routes, options.endpoints, STILL))?;

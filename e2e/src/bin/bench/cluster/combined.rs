@@ -90,7 +90,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     usage::raise_descriptors();
     let began = Instant::now();
     let report = |step: &str| println!("{:.0} s: {step} (load {})", began.elapsed().as_secs_f64(), usage::load());
-    let Some(environment) = &Environment::start("bench combined", agents + 1, TIMES)? else { return Ok(()) };
+    let environment = &Environment::start("bench combined", agents + 1, TIMES)?.context("failed to start a cluster")?;
     environment.plane.define_fleets()?;
     environment.plane.apply(FLEET)?;
     let runtime = &environment.runtime;

@@ -138,8 +138,8 @@ impl Fixture<'_> {
 
 pub(super) fn run(options: &Options) -> Result<()> {
     let what = "bench cluster with HTTPRoutes";
-    let Some(crds) = gateway_api_crds(what, "v1.7.0/standard") else { return Ok(()) };
-    let Some(environment) = &Environment::start(what, 2, TIMES)? else { return Ok(()) };
+    let crds = gateway_api_crds(what, "v1.7.0/standard").context("the Gateway API CRDs are missing")?;
+    let environment = &Environment::start(what, 2, TIMES)?.context("failed to start a cluster")?;
     environment.plane.install_crds(&crds)?;
     let runtime = &environment.runtime;
     // The routes at the start, after the first two latency rows, after the burst, and after the last row.

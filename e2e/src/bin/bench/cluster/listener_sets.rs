@@ -159,8 +159,8 @@ impl Fixture<'_> {
 /// answered once the status is complete; each later one is a change to measure.
 fn serve(sets: u64, routes: u64, spare: u64, changes: &Receiver<(Change, u64)>, costs: &Sender<Cost>) -> Result<()> {
     let what = "bench cluster with ListenerSets";
-    let Some(crds) = gateway_api_crds(what, "v1.7.0/standard") else { return Ok(()) };
-    let Some(environment) = &Environment::start(what, 2, TIMES)? else { return Ok(()) };
+    let crds = gateway_api_crds(what, "v1.7.0/standard").context("the Gateway API CRDs are missing")?;
+    let environment = &Environment::start(what, 2, TIMES)?.context("failed to start a cluster")?;
     environment.plane.install_crds(&crds)?;
     environment.plane.define_fleets()?;
     let (runtime, began) = (&environment.runtime, Instant::now());

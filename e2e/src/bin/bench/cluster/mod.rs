@@ -124,7 +124,8 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
 }
 
 fn ingresses(options: &Options) -> Result<()> {
-    let Some(environment) = Environment::start("bench cluster", options.agents, TIMES)? else { return Ok(()) };
+    let environment =
+        Environment::start("bench cluster", options.agents, TIMES)?.context("failed to start a cluster")?;
     let client = environment.client.clone();
     let began = Instant::now();
     let workload = environment.runtime.block_on(Workload::create(client, options.routes, options.endpoints, STILL))?;

@@ -134,11 +134,10 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     Ok(())
 }
 
-/// Counts instructions if valgrind is installed.
+/// Counts instructions with valgrind.
 fn instructions(routes: usize, changes: usize) -> Result<Vec<Row>> {
     if Command::new("valgrind").arg("--version").output().is_err() {
-        println!("instructions are not counted: there is no valgrind");
-        return Ok(Vec::new());
+        bail!("counting instructions needs valgrind; install it, or pass --instructions 0");
     }
     println!("\n| routes | change | stage | instructions |\n| --- | --- | --- | --- |");
     let mut rows = Vec::new();
