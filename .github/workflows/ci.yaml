@@ -13,6 +13,9 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+env:
+  CARGO_INCREMENTAL: "0"
+
 jobs:
   check:
     name: ${{ matrix.checks }}
@@ -23,7 +26,7 @@ jobs:
       matrix:
         include:
           - checks: fmt tidy deny workflows site clippy
-          - checks: docs test
+          - checks: build docs test
             packages: test
           - checks: cluster
             packages: test

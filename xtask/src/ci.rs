@@ -8,22 +8,24 @@ use crate::command::{self, program_at_root};
 use crate::steps::{self, Step};
 use crate::{clippy, conformance, deny, docs, fmt, site, test, tidy, tools};
 
-const CHECKS: [Step; 10] = [
+/// The checks in the order that they run. The tests come last, so that a lint or a stale page is reported early.
+const CHECKS: [Step; 11] = [
     ("fmt", &|| fmt(true)),
     ("tidy", &tidy::run),
     ("deny", &|| deny::run(&deny::Options::default())),
     ("workflows", &|| command::succeed(program_at_root(tools::ACTIONLINT.find()?, ["-no-color"]))),
     ("site", &site::run),
+    ("clippy", &clippy),
+    ("build", &|| test::discovery::workspace_tests().map(drop)),
     ("docs", &|| docs::run(true)),
     ("test", &|| test::run(&test::Options::default())),
     ("cluster", &|| test::run(&test::Options { cluster: true, ..test::Options::default() })),
     ("conformance", &|| conformance::run(&conformance::Options::default())),
-    ("clippy", &clippy),
 ];
 
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cargo xtask ci                   every check; needs root and takes over an hour on two cores
+  cargo xtask ci                   every check; needs root and takes about an hour on two cores
   cargo xtask ci fmt tidy clippy   only these")]
 pub(crate) struct Options {
     /// Run only these checks

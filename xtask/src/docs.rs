@@ -118,12 +118,12 @@ fn pages() -> Result<Vec<(PathBuf, String)>> {
 }
 
 pub(crate) fn run(check: bool) -> Result<()> {
-    if !check {
-        // The other pages are checked by tests named `docs_*`, which rewrite them on request.
-        let mut tests = discovery::workspace_tests()?;
-        tests.retain(|test| test.matches(&["::docs_", " docs_"]));
-        Runner { jobs: 1, timeout: Duration::from_mins(5), env: &[("UPDATE_DOCS", "1")] }.run(&tests)?;
-    }
+    // The other pages are checked by tests named `docs_*`, which rewrite them on request.
+    let mut tests = discovery::workspace_tests()?;
+    tests.retain(|test| test.matches(&["::docs_", " docs_"]));
+    let env: &[_] = if check { &[] } else { &[("UPDATE_DOCS", "1")] };
+    Runner { jobs: 1, timeout: Duration::from_mins(5), env }.run(&tests)?;
+
     for (page, text) in pages()? {
         let path = repository::root().join(&page);
         if std::fs::read_to_string(&path).is_ok_and(|now| now == text) {

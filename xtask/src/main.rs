@@ -18,6 +18,7 @@ mod python;
 mod release;
 mod repository;
 mod site;
+mod slowest_tests;
 mod steps;
 mod test;
 mod tidy;
@@ -67,7 +68,7 @@ enum Verb {
     Clippy,
     /// Regenerate the generated reference pages
     Docs {
-        /// Change nothing, and fail if the CLI reference, the log reference or the CRD is out of date
+        /// Change nothing, and fail if a generated page or a CRD is out of date
         #[arg(long)]
         check: bool,
     },

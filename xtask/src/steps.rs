@@ -1,8 +1,10 @@
-//! Runs a list of checks and prints the result and duration of each.
+//! Runs a list of checks and prints the slowest tests and the result and duration of each check.
 
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+
+use crate::slowest_tests;
 
 /// A named check.
 pub(crate) type Step<'a> = (&'a str, &'a dyn Fn() -> Result<()>);
@@ -22,6 +24,7 @@ pub(crate) fn run(steps: &[Step], fail_fast: bool) -> Result<()> {
             break;
         }
     }
+    eprint!("{}", slowest_tests::summary());
     eprintln!("\n{table}  total       {:>5} s", start.elapsed().as_secs());
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
     Ok(())

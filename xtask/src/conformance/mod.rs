@@ -16,7 +16,7 @@ use clap::Args;
 
 use crate::cluster::{self, gateway_api, scripts};
 use crate::command::{self, program_at_root};
-use crate::{binaries, repository};
+use crate::{binaries, repository, slowest_tests};
 
 const NAMESPACE: &str = "--namespace=scalws-system";
 const CLASS: &str = "scalws-per-gateway";
@@ -62,14 +62,8 @@ pub(crate) struct Options {
     flags: Vec<String>,
 }
 
-/// Runs the Ingress suite as a nightly job. As with tests, a missing suite is a failure only in CI.
-pub(crate) fn nightly_ingress() -> Result<()> {
-    if let Err(why) = ingress::directory()
-        && !repository::in_ci()
-    {
-        eprintln!("NOT RUN the Ingress conformance suite ({why})");
-        return Ok(());
-    }
+/// Runs the Ingress suite with the default options.
+pub(crate) fn run_ingress() -> Result<()> {
     run(&Options { ingress: true, ..Options::default() })
 }
 
@@ -206,6 +200,9 @@ fn test(options: &Options, cluster: &Cluster, suite: &Path, output: &Path) -> Re
             continue;
         }
         eprintln!("{outcome} {name} {duration}");
+        if let Ok(duration) = humantime::parse_duration(duration.trim_matches(['(', ')'])) {
+            slowest_tests::record(format!("conformance {name}"), duration);
+        }
         passed += usize::from(outcome == "PASS");
         failed.extend((outcome != "PASS").then(|| name.to_owned()));
     }

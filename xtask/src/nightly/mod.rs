@@ -1,11 +1,15 @@
 //! `cargo xtask nightly`: the checks that take too long to run on every change, as jobs that can run apart.
 
-use std::time::Duration;
+mod last_runs;
 
-use anyhow::Result;
+use std::fmt;
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 
-use crate::command::{self, cargo, program_at_root};
+use self::last_runs::Run;
+use crate::command::{self, cargo};
 use crate::steps::{self, Step};
 use crate::test::discovery::{self, Test};
 use crate::test::runner::Runner;
@@ -47,7 +51,21 @@ enum Job {
     Fuzz,
 }
 
+/// The error of a job in which no test failed, but this many could not run.
+#[derive(Debug)]
+struct Incomplete(usize);
+
+impl fmt::Display for Incomplete {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of the tests could not run; the lines with NOT RUN say what is missing", self.0)
+    }
+}
+
 impl Job {
+    fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
     /// Returns the one job that runs `test`.
     fn of(test: &Test) -> Job {
         match test.binary.as_str() {
@@ -76,9 +94,26 @@ impl Job {
         }
     }
 
+    /// Runs the job and records its result, unless options change what it tests.
+    fn run_and_record(self, options: &Options, commit: &str) -> Result<()> {
+        if !options.filter.is_empty() || options.from.is_some() {
+            return self.run(options);
+        }
+
+        let started = SystemTime::now();
+        let outcome = self.run(options);
+        let duration = started.elapsed().unwrap_or_default();
+        let result = match &outcome {
+            Ok(()) => "passed",
+            Err(error) if error.is::<Incomplete>() => "incomplete",
+            Err(_) => "failed",
+        };
+        outcome.and(Run { job: &self.name(), started, commit, duration, result }.record())
+    }
+
     fn run(self, options: &Options) -> Result<()> {
         match self {
-            Job::IngressConformance => conformance::nightly_ingress(),
+            Job::IngressConformance => conformance::run_ingress(),
             Job::Mutants => mutants::run(&options.filter),
             Job::Counts => counts(),
             Job::Fuzz => fuzz::run(&fuzz::Options::default()),
@@ -103,7 +138,10 @@ impl Job {
   cargo xtask nightly                         every job, one after another; takes hours
   cargo xtask nightly sim                     all seeds and the full model check
   cargo xtask nightly mutants no-fence        one planted bug
-  cargo xtask nightly upgrade --from main~5   an upgrade from another commit")]
+  cargo xtask nightly upgrade --from main~5   an upgrade from another commit
+
+A job that runs without a filter or --from updates its row in docs/runs/README.md.
+Exit codes: 0 passed, 1 a test failed or could not run, 2 invalid arguments.")]
 pub(crate) struct Options {
     /// Run only this job
     job: Option<Job>,
@@ -115,13 +153,12 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    eprint!("commit {}", command::output(program_at_root("git", ["describe", "--always", "--dirty"]))?);
+    let commit = last_runs::current_commit()?;
+    eprintln!("commit {commit}");
+
     let jobs = options.job.as_ref().map_or(Job::value_variants(), std::slice::from_ref);
-    let mut named = Vec::new();
-    for job in jobs {
-        named.extend(job.to_possible_value().map(|value| (value, || job.run(options))));
-    }
-    steps::run(&named.iter().map(|(value, run)| -> Step { (value.get_name(), run) }).collect::<Vec<_>>(), false)
+    let named: Vec<_> = jobs.iter().map(|job| (job.name(), || job.run_and_record(options, &commit))).collect();
+    steps::run(&named.iter().map(|(name, run)| -> Step { (name, run) }).collect::<Vec<_>>(), false)
 }
 
 fn tests(job: Job, filter: &[String], env: &[(&str, &str)]) -> Result<()> {
@@ -162,7 +199,9 @@ fn tests(job: Job, filter: &[String], env: &[(&str, &str)]) -> Result<()> {
     }
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     let env = [env, &[("SCALWS_NIGHTLY", "1")]].concat();
-    Runner { jobs, timeout: Duration::from_hours(1), env: &env }.run(&tests)
+    let skipped = Runner { jobs, timeout: Duration::from_hours(1), env: &env }.run(&tests)?;
+    ensure!(skipped == 0, Incomplete(skipped));
+    Ok(())
 }
 
 fn counts() -> Result<()> {
@@ -187,7 +226,7 @@ mod tests {
 
     #[test]
     fn the_workflow_runs_every_job() {
-        let lines = include_str!("../../.github/workflows/nightly.yaml").lines();
+        let lines = include_str!("../../../.github/workflows/nightly.yaml").lines();
         let names = lines.filter_map(|line| line.trim().strip_prefix("- job: "));
         let listed: Vec<_> = names.map(|name| Job::from_str(name, false).unwrap()).collect();
         assert_eq!(listed, Job::value_variants());

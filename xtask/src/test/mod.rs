@@ -43,5 +43,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let cases =
         if options.cluster && options.filter.is_empty() { cases::run(&cases::Options::expected()) } else { Ok(()) };
     // The backtrace of an error would push its message out of the end of the log.
-    Runner { jobs, timeout: Duration::from_mins(15), env: &[("RUST_LIB_BACKTRACE", "0")] }.run(&tests).and(cases)
+    Runner { jobs, timeout: Duration::from_mins(15), env: &[("RUST_LIB_BACKTRACE", "0")] }.run(&tests)?;
+    cases
 }

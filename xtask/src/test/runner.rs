@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use super::discovery::Test;
-use crate::{command, repository};
+use crate::{command, repository, slowest_tests};
 
 /// Settings of a test run.
 pub(crate) struct Runner<'a> {
@@ -51,17 +51,18 @@ fn root_cause(output: &str) -> String {
 }
 
 impl Runner<'_> {
-    /// Runs `tests`, printing a line for each and then a summary.
+    /// Runs `tests`, printing a line for each and then a summary. Returns the number of tests that could not run.
     ///
     /// # Errors
     /// Fails if there is no test or a test fails. In CI, a test that could not run counts as failed.
-    pub(crate) fn run(&self, tests: &[Test]) -> Result<()> {
+    pub(crate) fn run(&self, tests: &[Test]) -> Result<usize> {
         ensure!(!tests.is_empty(), "no test in this tier matches the filter");
         let start = Instant::now();
         let finished = AtomicUsize::new(0);
         let run = |test: &&Test| {
             let start = Instant::now();
             let outcome = self.run_one(test).unwrap_or_else(|error| Outcome::Failed(format!("{error:#}")));
+            slowest_tests::record(test.to_string(), start.elapsed());
             let label = match outcome {
                 Outcome::Passed => "ok",
                 Outcome::NotRun(_) => "NOT RUN",
@@ -94,7 +95,7 @@ impl Runner<'_> {
         eprintln!("{passed} passed, {} failed, {} skipped", failed.lines().count(), skipped.lines().count());
         // The error is printed last, also by `cargo xtask ci`.
         ensure!(failed.is_empty(), "some tests failed\n{causes}");
-        Ok(())
+        Ok(skipped.lines().count())
     }
 
     /// Runs one test and keeps its output in `target/test-logs`.
