@@ -1,6 +1,6 @@
 //! Removes possible credentials from a resource without changing how it routes.
 
-use config::{Action, Body, HeaderChanges, HostTls, RouteAction, SecretDigest, Template};
+use config::{Action, Body, HeaderChanges, HostTls, Jwks, PolicyBody, RouteAction, SecretDigest, Template};
 
 /// Header values and internal URLs often contain tokens, and the digest of an htpasswd file allows offline guessing.
 pub(super) fn redact(body: &mut Body) {
@@ -20,15 +20,51 @@ pub(super) fn redact(body: &mut Body) {
         Body::Pool(pool) => pool.tls.iter_mut().flat_map(|tls| &mut tls.ca_bundle).for_each(blank),
         Body::Certificate(certificate) => blank(&mut certificate.key),
         Body::Challenge(_) => {}
-        Body::Policy(policy) => {
-            policy.basic.iter_mut().for_each(|basic| blank(&mut basic.users));
-            if let Some(external) = &mut policy.external {
-                external.target = Template::text("/");
-                external.request_headers.clear();
-                external.ext_authz.iter_mut().for_each(|one| one.request_headers = HeaderChanges::default());
-                external.secret_headers.iter_mut().for_each(blank);
-            }
-        }
+        Body::Policy(body) => policy(body),
+    }
+}
+
+fn policy(body: &mut PolicyBody) {
+    // Without `..`, so that a new field does not compile until it is redacted or declared harmless.
+    let PolicyBody {
+        basic,
+        jwt,
+        external,
+        request_headers,
+        response_headers,
+        // `explain` evaluates these.
+        deny: _,
+        allow: _,
+        satisfy: _,
+        limits: _,
+        cors: _,
+        rules: _,
+    } = body;
+
+    if let Some(basic) = basic {
+        blank(&mut basic.users);
+    }
+    if let Some(jwt) = jwt {
+        key_set(&mut jwt.keys);
+        jwt.additional_issuers.iter_mut().for_each(|issuer| key_set(&mut issuer.keys));
+    }
+    if let Some(external) = external {
+        external.target = Template::text("/");
+        external.request_headers.clear();
+        external.ext_authz.iter_mut().for_each(|one| one.request_headers = HeaderChanges::default());
+        external.secret_headers.iter_mut().for_each(blank);
+    }
+
+    request_headers.iter_mut().for_each(blank);
+    for header in response_headers {
+        header.value = Template::text("redacted");
+    }
+}
+
+fn key_set(keys: &mut Jwks) {
+    match keys {
+        Jwks::File(digest) => blank(digest),
+        Jwks::Remote { target, .. } => "/".clone_into(target),
     }
 }
 
@@ -52,4 +88,32 @@ fn blank_values(changes: &mut HeaderChanges) {
 
 fn blank(digest: &mut SecretDigest) {
     digest.0 = "0".repeat(digest.0.len()).into();
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn no_url_digest_or_header_value_of_a_policy_remains() {
+        let text = json!([{"text": "/CANARY"}]);
+        let remote = json!({"remote": {"pool": "a/b/80/", "host": "keys.example", "target": "/?key=CANARY"}});
+        let issuers = [remote.clone(), json!({"file": "CANARY"})]
+            .map(|keys| json!({"issuer": "b", "audiences": [], "keys": keys}));
+        let body = json!({
+            "basic": {"users": "CANARY"},
+            "jwt": {"issuer": "a", "audiences": [], "keys": remote, "additionalIssuers": issuers},
+            "external": {
+                "target": text, "requestHeaders": [["x-a", text]], "secretHeaders": "CANARY",
+                "extAuthz": {"requestHeaders": {"set": [["x-a", "CANARY"]]}},
+            },
+            "requestHeaders": "CANARY",
+            "responseHeaders": [{"name": "x-a", "value": text}],
+        });
+        let mut body = serde_json::from_value(body).unwrap();
+
+        super::policy(&mut body);
+        let redacted = serde_json::to_string(&body).unwrap();
+        assert!(!redacted.contains("CANARY") && redacted.contains("keys.example"), "{redacted}");
+    }
 }

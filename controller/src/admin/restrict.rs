@@ -137,6 +137,7 @@ pub(super) fn resource(loaded: &mut Loaded, own: &str) {
         State::Live(Body::Fragment(fragment)) => {
             for route in &mut fragment.actions {
                 route.policies.retain(|policy| policy.namespace == own);
+                route.auth_exemptions.retain(|(policy, _)| policy.namespace == own);
                 for source in &mut route.sources {
                     source.policy.take_if(|(namespace, _)| namespace != own);
                 }

@@ -84,8 +84,11 @@ fn of_object(status: &StatusView, query: &Query, object: &ObjectId, budget: &Bud
                 None if is_canary => continue,
                 _ => (route.target.clone(), action.map(backends).unwrap_or_default()),
             };
-            let policies = action.map_or(&[][..], |action| &action.policies);
-            let mut policies: Vec<_> = policies.iter().map(|policy| policy_name(policy, object, query)).collect();
+            let mut policies = Vec::new();
+            for policy in action.iter().flat_map(|action| &action.policies) {
+                let is_exempt = action.is_some_and(|action| action.auth_exemption(policy).is_some());
+                policies.push(policy_name(policy, object, query) + if is_exempt { " (exempt)" } else { "" });
+            }
             policies.dedup();
             if seen.insert((key.host.clone(), route.name.clone(), backend.clone(), policies.clone())) {
                 let endpoints = report.read(|report| ready_endpoints(report, &pools, query));
@@ -127,7 +130,7 @@ fn policy_name(PolicyName { namespace, name, variant }: &PolicyName, object: &Ob
         "fleet".to_owned()
     } else if !query.may_see(namespace) {
         "(other namespace)".to_owned()
-    } else if !variant.starts_with(PolicyName::ROUTE_POLICY) {
+    } else if variant != PolicyName::ROUTE_POLICY {
         if object.kind() == ObjectKind::Ingress { "annotations" } else { "filters" }.to_owned()
     } else if **namespace == *object.key().namespace {
         name.clone()

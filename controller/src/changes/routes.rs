@@ -7,8 +7,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 use config::text::sanitize;
 use config::{
-    Action, Body, Envelope, FragmentName, Kind, ListenerName, Match, OrderKey, PathMatch, PolicyBody, PolicyName,
-    ResourceId, RouteAction, Satisfy, Share,
+    Action, AuthExemption, Authentication, Body, Envelope, FragmentName, Kind, ListenerName, Match, OrderKey,
+    PathMatch, PolicyBody, PolicyName, ResourceId, RouteAction, Satisfy, Share,
 };
 
 use super::address_ranges::AddressRanges;
@@ -71,7 +71,11 @@ pub(super) struct Protections {
 }
 
 impl Protections {
-    pub(super) fn of(policies: &[PolicyName], lookup: Lookup<'_>) -> Option<Protections> {
+    pub(super) fn of(
+        policies: &[PolicyName],
+        exemptions: &[(PolicyName, AuthExemption)],
+        lookup: Lookup<'_>,
+    ) -> Option<Protections> {
         let mut protections = Protections::default();
         let mut denied = Vec::new();
         for name in policies {
@@ -79,21 +83,26 @@ impl Protections {
             let id = ResourceId { kind: Kind::Policy, name: name.to_name() };
             let (_, Some(Body::Policy(policy))) = read(lookup, &id)? else { return None };
             denied.extend_from_slice(&policy.deny);
-            protections.add(&policy);
+            if exemptions.iter().any(|(exempt, _)| exempt == name) {
+                protections.add(&policy.without_authentication());
+            } else {
+                protections.add(&policy);
+            }
         }
         protections.denied = AddressRanges::new(&denied);
         Some(protections)
     }
 
     fn add(&mut self, policy: &PolicyBody) {
-        let alternatives =
-            [policy.basic.is_some(), policy.jwt.is_some(), policy.external.is_some(), policy.allow.is_some()];
-        let has_several = alternatives.iter().filter(|it| **it).count() > 1;
+        self.checks.extend(policy.authentication().map(|method| match method {
+            Authentication::Basic(_) => "basic authentication",
+            Authentication::Jwt(_) => "JWT authentication",
+            Authentication::External(_) => "external authentication",
+        }));
+
+        let has_several = policy.authentication().count() + usize::from(policy.allow.is_some()) > 1;
         let checks = [
-            ("basic authentication", policy.basic.is_some()),
-            ("JWT authentication", policy.jwt.is_some()),
             ("required claims", policy.jwt.as_ref().is_some_and(|jwt| !jwt.required_claims.is_empty())),
-            ("external authentication", policy.external.is_some()),
             ("all of several checks (satisfy: all)", has_several && policy.satisfy == Satisfy::All),
             ("a rate or connection limit", policy.limits.is_some()),
             ("rules that deny or redirect requests", !policy.rules.is_empty()),
@@ -152,8 +161,9 @@ impl Routes {
                 let forwards = action.as_ref().filter(|it| matches!(it.action, Action::Forward(_) | Action::Stream(_)));
                 let protections = forwards.and_then(|action| {
                     let needs_https = action.to_https.is_some() || action.tls_only;
-                    let chain = chains.entry((action.policies.clone(), needs_https)).or_insert_with(|| {
-                        let mut protections = Protections::of(&action.policies, lookup)?;
+                    let key = (action.policies.clone(), action.auth_exemptions.clone(), needs_https);
+                    let chain = chains.entry(key).or_insert_with(|| {
+                        let mut protections = Protections::of(&action.policies, &action.auth_exemptions, lookup)?;
                         protections.checks.extend(needs_https.then_some("HTTPS"));
                         Some(Rc::new(protections))
                     });

@@ -166,7 +166,7 @@ impl Summary<'_> {
             self.add(EffectKind::ProtectionLost, host, object, "no longer requires client certificates".to_owned());
         }
         let passthrough = |body: &HostBody, lookup| match &body.tls {
-            Some(HostTls::Passthrough { policies, .. }) => Protections::of(policies, lookup),
+            Some(HostTls::Passthrough { policies, .. }) => Protections::of(policies, &[], lookup),
             _ => None,
         };
         if let Some((old, new)) = passthrough(old, self.before).zip(passthrough(new, self.after)) {

@@ -148,8 +148,8 @@ impl Report {
     /// Returns the fleets of a draft or, for a policy, those of its ancestors or users.
     fn fleets_affected_by<'a>(&'a self, object: &ObjectId, draft: &'a Draft) -> BTreeSet<&'a FleetName> {
         if object.kind() == ObjectKind::RoutePolicy {
-            let ids = translate::route_policy_resources(object.key());
-            let is_user = |fleet: &&FleetName| ids.iter().any(|id| self.objects.users.of(fleet, id).next().is_some());
+            let id = translate::route_policy_resource(object.key());
+            let is_user = |fleet: &&FleetName| self.objects.users.of(fleet, &id).next().is_some();
             return self.proxies.fleets.keys().filter(is_user).collect();
         }
         let Some(GatewayStatus::Policy(ancestors)) = draft.gateway.as_ref().map(|gateway| &gateway.status) else {

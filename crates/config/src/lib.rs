@@ -39,8 +39,8 @@ pub use body::listener::{
     ListenerOptions, ListenerProtocol, TlsVersions, UnknownName,
 };
 pub use body::policy::{
-    AuthMethod, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody, Rate,
-    RequiredClaim, ResponseHeader, Satisfy,
+    AuthExemption, AuthMethod, Authentication, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey,
+    Limits, PolicyBody, Rate, RequiredClaim, ResponseHeader, Satisfy,
 };
 pub use body::pool::{BackendTls, MemberSource, PoolBody, Restriction, SubjectAltName, UpstreamProtocol};
 pub use body::route::{

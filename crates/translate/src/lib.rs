@@ -66,7 +66,7 @@ pub use objects::{DecodeError, NamespacedName, Object, ObjectId, ObjectKind, Sec
 pub use owner_table::OwnerTable;
 pub use references::certificate::leaf_of;
 pub use references::pool::set_name;
-pub use references::route_policy::route_policy_resources;
+pub use references::route_policy::route_policy_resource;
 pub use references::subrequest::ServiceHost;
 pub use waiting_objects::WaitingObjects;
 pub use work::estimate_work;

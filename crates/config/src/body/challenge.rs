@@ -20,12 +20,18 @@ impl ChallengeBody {
     /// # Errors
     /// The error names the rule.
     pub fn check(&self, token: &str) -> Result<(), String> {
-        let is_base64url = |text: &str| {
-            (1..=256).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
-        };
         match self.key_authorization.split_once('.') {
             Some((own, thumbprint)) if own == token && is_base64url(token) && is_base64url(thumbprint) => Ok(()),
             _ => Err("keyAuthorization: must be the token and a thumbprint, each 1 to 256 base64url characters".into()),
         }
     }
+}
+
+/// Returns whether `path` is exactly that of one token.
+pub(super) fn is_challenge_path(path: &str) -> bool {
+    path.strip_prefix(ACME_CHALLENGE_PATH).and_then(|rest| rest.strip_prefix('/')).is_some_and(is_base64url)
+}
+
+fn is_base64url(text: &str) -> bool {
+    (1..=256).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::challenge::is_challenge_path;
 use super::is_default;
 use crate::{HeaderChanges, Network, PoolName, Rule, SecretDigest, Template, UrlTemplate};
 
@@ -52,9 +53,76 @@ pub struct PolicyBody {
 }
 
 impl PolicyBody {
+    /// Returns the authentication methods, in the order in which they run.
+    pub fn authentication(&self) -> impl Iterator<Item = Authentication<'_>> {
+        // Without `..`, so that a new field does not compile until it is listed as a method or as something else.
+        let PolicyBody {
+            basic,
+            jwt,
+            external,
+            deny: _,
+            allow: _,
+            satisfy: _,
+            limits: _,
+            cors: _,
+            rules: _,
+            request_headers: _,
+            response_headers: _,
+        } = self;
+        let methods = [
+            basic.as_ref().map(Authentication::Basic),
+            jwt.as_deref().map(Authentication::Jwt),
+            external.as_ref().map(Authentication::External),
+        ];
+        methods.into_iter().flatten()
+    }
+
     /// Returns whether the policy asks for credentials.
     pub fn has_authentication(&self) -> bool {
-        self.basic.is_some() || self.jwt.is_some() || self.external.is_some()
+        self.authentication().next().is_some()
+    }
+
+    /// Returns what the policy requires of a request that is [exempt](AuthExemption) from its authentication.
+    #[must_use]
+    pub fn without_authentication(&self) -> PolicyBody {
+        let PolicyBody { deny, allow, mut limits, cors, rules, request_headers, response_headers, .. } = self.clone();
+        // Without a token, clients are counted by their address.
+        if let Some(limits) = &mut limits {
+            limits.key.take_if(|key| matches!(key, LimitKey::Claim(_)));
+        }
+        PolicyBody { deny, allow, limits, cors, rules, request_headers, response_headers, ..PolicyBody::default() }
+    }
+}
+
+/// An authentication method of a policy. Match it without a wildcard, so that a new method cannot be forgotten.
+#[derive(Clone, Copy, Debug)]
+pub enum Authentication<'a> {
+    /// A user and a password.
+    Basic(&'a BasicAuth),
+    /// A JSON Web Token.
+    Jwt(&'a Jwt),
+    /// The approval of a service.
+    External(&'a ExternalAuth),
+}
+
+/// The requests of a route that skip the authentication of a policy. Its other checks apply, including its allow list
+/// whatever `satisfy` says, and the client's copies of its identity headers are removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum AuthExemption {
+    /// GET and HEAD for one token below `/.well-known/acme-challenge`, without a query (RFC 8555 section 8.3).
+    AcmeChallenges,
+    /// Every request.
+    All,
+}
+
+impl AuthExemption {
+    /// Returns whether a request is exempt. `target` is its path and query as they were sent.
+    pub fn covers(self, method: &str, target: &str) -> bool {
+        match self {
+            AuthExemption::AcmeChallenges => matches!(method, "GET" | "HEAD") && is_challenge_path(target),
+            AuthExemption::All => true,
+        }
     }
 }
 
@@ -102,8 +170,7 @@ pub struct ExternalAuth {
     /// The digest of a JSON file with more subrequest headers, in the form of `requestHeaders`, which they override.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_headers: Option<SecretDigest>,
-    /// Response headers to copy to the backend request. Client headers with these names are always removed. With
-    /// `extAuthz`, an empty list copies all.
+    /// Response headers to copy to the backend request. Client headers with these names are always removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub response_headers: Vec<String>,
     /// Turns a 401 into a 302 redirect to this URL.

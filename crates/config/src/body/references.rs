@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Action, Body, ForwardAction, HostTls, Jwks, Kind, Name, PoolName, ResourceId, Share};
+use crate::{Action, Authentication, Body, ForwardAction, HostTls, Jwks, Kind, Name, PoolName, ResourceId, Share};
 
 impl Body {
     /// Returns the referenced resources. Their kinds precede this body's kind in [`Kind::ALL`].
@@ -31,10 +31,11 @@ impl Body {
             }
             Body::Pool(body) => named.add(Kind::Certificate, body.tls.iter().flat_map(|tls| &tls.client_certificate)),
             Body::Policy(body) => {
-                named.add(Kind::Pool, body.external.iter().flat_map(|external| &external.pool));
-                for keys in body.jwt.iter().flat_map(|jwt| jwt.key_sets()) {
-                    if let Jwks::Remote { pool, .. } = keys {
-                        named.add(Kind::Pool, [pool]);
+                for method in body.authentication() {
+                    match method {
+                        Authentication::Basic(_) => {}
+                        Authentication::Jwt(jwt) => named.add(Kind::Pool, jwt.key_sets().filter_map(Jwks::pool)),
+                        Authentication::External(external) => named.add(Kind::Pool, &external.pool),
                     }
                 }
             }
@@ -50,6 +51,15 @@ impl Share {
         match self {
             Share::Pool { name, .. } => Some(name),
             Share::Status { .. } => None,
+        }
+    }
+}
+
+impl Jwks {
+    fn pool(&self) -> Option<&PoolName> {
+        match self {
+            Jwks::Remote { pool, .. } => Some(pool),
+            Jwks::File(_) => None,
         }
     }
 }

@@ -4,7 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_default;
-use crate::{ForwardOptions, HeaderChanges, PathRewrite, PolicyName, PoolName, SettingSource, UrlTemplate};
+use crate::{
+    AuthExemption, ForwardOptions, HeaderChanges, PathRewrite, PolicyName, PoolName, SettingSource, UrlTemplate,
+};
 
 /// The actions of a fragment's routes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -26,6 +28,9 @@ pub struct RouteAction {
     /// Policies that must all be live and admit the request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<PolicyName>,
+    /// Those of `policies` whose authentication some or all requests skip.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub auth_exemptions: Vec<(PolicyName, AuthExemption)>,
     /// Changes to the response headers.
     #[serde(default, skip_serializing_if = "is_default")]
     pub response_headers: HeaderChanges,
@@ -58,12 +63,18 @@ impl RouteAction {
             action,
             to_https: None,
             policies: Vec::new(),
+            auth_exemptions: Vec::new(),
             response_headers: HeaderChanges::default(),
             tls_only: false,
             recording: Recording::default(),
             proxy_protocol: None,
             sources: Vec::new(),
         }
+    }
+
+    /// Returns the requests that skip the authentication of a policy, if any do.
+    pub fn auth_exemption(&self, policy: &PolicyName) -> Option<AuthExemption> {
+        self.auth_exemptions.iter().find(|(name, _)| name == policy).map(|(_, exemption)| *exemption)
     }
 }
 

@@ -247,7 +247,7 @@ pub struct PolicyName {
 }
 
 impl PolicyName {
-    /// The variant of a whole RoutePolicy.
+    /// The variant of a RoutePolicy.
     pub const ROUTE_POLICY: &str = "RoutePolicy";
 }
 

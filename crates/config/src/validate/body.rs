@@ -83,6 +83,7 @@ pub fn check_route(path: &PathMatch, route: &RouteAction) -> Result<(), String> 
         port("toHttps.port", to_https.port)?;
     }
     at_most("policies", route.policies.len(), POLICIES_MAX)?;
+    at_most("authExemptions", route.auth_exemptions.len(), POLICIES_MAX)?;
     check_headers(&route.response_headers).map_err(|why| format!("responseHeaders.{why}"))?;
     match &route.action {
         Action::Forward(forward) => check_forward(path, forward).map_err(|why| format!("action.forward.{why}")),

@@ -7,12 +7,18 @@ use super::options::{
 use super::rules::check_rules;
 use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, KEPT_BODY_BYTES_MAX};
 use crate::text::{changeable_header, claim_name, header_name, header_value, is_token, sent_authority};
-use crate::{Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody};
+use crate::{Authentication, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody};
 
 pub(super) fn check_policy(policy: &PolicyBody) -> Checked {
-    each("basic", &policy.basic, |basic| header_value(&basic.realm).and(digest("users", &basic.users)))?;
-    each("jwt", policy.jwt.as_deref(), check_jwt)?;
-    each("external", &policy.external, check_external)?;
+    for method in policy.authentication() {
+        match method {
+            Authentication::Basic(basic) => {
+                each("basic", [basic], |basic| header_value(&basic.realm).and(digest("users", &basic.users)))?;
+            }
+            Authentication::Jwt(jwt) => each("jwt", [jwt], check_jwt)?,
+            Authentication::External(external) => each("external", [external], check_external)?,
+        }
+    }
     each("limits", &policy.limits, |limits| check_limits(limits, policy.jwt.is_some()))?;
     each("cors", &policy.cors, check_cors)?;
     check_rules(&policy.rules)?;

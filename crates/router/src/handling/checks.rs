@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use config::{LimitKey, PolicyName, RouteAction, ToHttps};
+use config::{AuthExemption, LimitKey, PolicyName, RouteAction, ToHttps};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 
@@ -37,7 +37,7 @@ pub enum Check {
 pub enum Pending {
     /// The client must be within the limits.
     Limits(usize),
-    /// Basic authentication, the token and the external service must pass, in this order. One of them is enough if the
+    /// The [authentication methods](config::PolicyBody::authentication) must pass. One of them is enough if the
     /// policy [has alternatives](Policy::has_alternatives).
     Credentials(usize),
 }
@@ -70,16 +70,20 @@ pub struct RouteChecks<P> {
     destination: Option<Destination>,
     /// `None` if one of them is not live.
     policies: Option<Box<[Arc<Policy<P>>]>>,
+    /// Each with the index of its policy.
+    auth_exemptions: Box<[(usize, AuthExemption)]>,
 }
 
 impl<P> RouteChecks<P> {
     /// Builds the checks. `live` returns a policy if it is live; otherwise the route fails closed.
     pub fn new(route: &RouteAction, live: impl FnMut(&PolicyName) -> Option<Arc<Policy<P>>>) -> RouteChecks<P> {
+        let exemption = |(at, name)| Some((at, route.auth_exemption(name)?));
         RouteChecks {
             to_https: route.to_https.clone(),
             tls_only: route.tls_only,
             destination: Destination::of(&route.action),
             policies: route.policies.iter().map(live).collect(),
+            auth_exemptions: route.policies.iter().enumerate().filter_map(exemption).collect(),
         }
     }
 
@@ -91,6 +95,24 @@ impl<P> RouteChecks<P> {
     /// Returns the policies, outermost first, or none if one of them is not live.
     pub fn policies(&self) -> &[Arc<Policy<P>>] {
         self.policies.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the requests that skip the authentication of the policy at this index, if any do.
+    pub fn auth_exemption(&self, at: usize) -> Option<AuthExemption> {
+        self.auth_exemptions.iter().find(|(policy, _)| *policy == at).map(|(_, exemption)| *exemption)
+    }
+
+    /// Returns whether the policy at this index has authentication, and the request is not exempt from it.
+    pub fn authenticates(&self, at: usize, info: &RequestInfo<'_>) -> bool {
+        let is_exempt = self.auth_exemption(at).is_some_and(|exemption| exemption.covers(info.method, info.target));
+        self.policies()[at].has_authentication() && !is_exempt
+    }
+
+    /// Returns whether the allow list of a policy rejects the request, whatever its credentials.
+    fn is_excluded(&self, at: usize, request: &CheckedRequest<'_>) -> bool {
+        let policy = &self.policies()[at];
+        let credentials_suffice = policy.has_alternatives() && self.authenticates(at, request.info);
+        !credentials_suffice && policy.allows(request.clients()) == Some(false)
     }
 
     /// Returns the checks in the order in which they must be [run](RouteChecks::run).
@@ -163,9 +185,7 @@ impl<P> RouteChecks<P> {
         if !cors::is_preflight(cors, request.info.method, request.info.headers) {
             return Ok(());
         }
-        let excludes =
-            |policy: &Arc<Policy<P>>| !policy.has_alternatives() && policy.allows(request.clients()) == Some(false);
-        if cors.gateway_api && self.policies()[..at].iter().any(excludes) {
+        if cors.gateway_api && (0..at).any(|earlier| self.is_excluded(earlier, request)) {
             return Err(EarlyResponse::NotOnAllowList);
         }
         Err(EarlyResponse::Preflight)
@@ -182,13 +202,13 @@ impl<P> RouteChecks<P> {
     }
 
     fn check_access(&self, at: usize, request: &CheckedRequest<'_>) -> Result<Option<Pending>, EarlyResponse> {
-        let policy = &self.policies()[at];
-        match policy.allows(request.clients()) {
-            Some(true) if policy.has_alternatives() => return Ok(None),
-            Some(false) if !policy.has_alternatives() => return Err(EarlyResponse::NotOnAllowList),
-            _ => {}
+        if self.is_excluded(at, request) {
+            return Err(EarlyResponse::NotOnAllowList);
         }
-        if !policy.has_authentication() {
+
+        let policy = &self.policies()[at];
+        let address_suffices = policy.has_alternatives() && policy.allows(request.clients()) == Some(true);
+        if address_suffices || !self.authenticates(at, request.info) {
             return Ok(None);
         }
         policy.check_authorizable(request.info.path, request.body_length)?;
@@ -205,26 +225,20 @@ impl<P> RouteChecks<P> {
         None
     }
 
-    /// Returns the headers that the templates of response headers may see, or `None` for all.
-    pub fn headers_for_response(&self, headers: &HeaderMap) -> Option<HeaderMap> {
-        if self.policies().iter().any(|owner| owner.hides_password()) {
-            return without_password(headers);
-        }
-        None
-    }
-
     /// Returns whether a TCP stream or UDP flow is admitted. A policy with authentication or rules admits none.
     pub fn admits_stream(&self, client: IpAddr) -> bool {
-        let admits = |policy: &Arc<Policy<P>>| !policy.has_rules() && policy.admits_without_credentials(client);
+        let admits = |policy: &Arc<Policy<P>>| {
+            !policy.has_rules() && !policy.has_authentication() && policy.admits_address(client)
+        };
         self.is_live() && self.policies().iter().all(admits)
     }
 
     /// Returns whether an authentication subrequest may use the route.
     pub fn admits_subrequest(&self, info: &RequestInfo<'_>) -> bool {
-        let admits = |policy: &Arc<Policy<P>>| {
-            policy.admits_without_credentials(info.client) && policy.check_rules(info).is_ok()
+        let admits = |(at, policy): (usize, &Arc<Policy<P>>)| {
+            !self.authenticates(at, info) && policy.admits_address(info.client) && policy.check_rules(info).is_ok()
         };
-        self.is_live() && self.policies().iter().all(admits)
+        self.is_live() && self.policies().iter().enumerate().all(admits)
     }
 
     /// Returns the checks in a form that can be compared with those of another route, or `None` if the route serves no
@@ -234,7 +248,11 @@ impl<P> RouteChecks<P> {
             return None;
         }
         let destination = self.destination?;
-        let rules = self.policies().iter().filter_map(|policy| policy.access_rules().cloned()).collect();
+        let rules = self.policies().iter().enumerate().filter_map(|(at, policy)| match self.auth_exemption(at) {
+            Some(_) => policy.access_rules_if_exempt(),
+            None => policy.access_rules(),
+        });
+        let rules = rules.cloned().collect();
         let cors = self.cors_policy().and_then(|at| self.policies()[at].cors());
         let answers_preflights = cors.is_some_and(|cors| cors.gateway_api);
         Some(Access {
@@ -248,7 +266,7 @@ impl<P> RouteChecks<P> {
 }
 
 /// Returns the headers without `Authorization`, or `None` if they have no Basic credentials.
-fn without_password(headers: &HeaderMap) -> Option<HeaderMap> {
+pub fn without_password(headers: &HeaderMap) -> Option<HeaderMap> {
     let is_basic = |value: &HeaderValue| value.as_bytes().get(..5).is_some_and(|it| it.eq_ignore_ascii_case(b"basic"));
     if !headers.get_all(AUTHORIZATION).iter().any(is_basic) {
         return None;

@@ -13,7 +13,7 @@ mod lookup;
 mod policy;
 mod reason;
 
-pub use checks::{Check, CheckedRequest, Pending, RouteChecks};
+pub use checks::{Check, CheckedRequest, Pending, RouteChecks, without_password};
 pub use early_response::{EarlyResponse, RuleResponse};
 pub use lookup::{Environment, HostSettings, IncomingRequest, MatchedRoute, find_route};
 pub use policy::Policy;

@@ -1,7 +1,7 @@
 //! Compiles the checks of a policy that need no state.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use config::{Cors, Limits, PolicyBody, PolicyName, Satisfy};
 
@@ -18,6 +18,8 @@ pub struct Policy<P> {
     rules: Option<Rules>,
     /// `None` if the policy admits every request.
     access_rules: Option<Arc<AccessRules>>,
+    /// The same for exempt routes. Few policies have any.
+    access_rules_if_exempt: OnceLock<Option<Arc<AccessRules>>>,
     /// The caller's part.
     pub payload: P,
 }
@@ -36,6 +38,7 @@ impl<P> Policy<P> {
             cors: body.cors.clone().map(Box::new),
             rules,
             access_rules: AccessRules::of(name, body),
+            access_rules_if_exempt: OnceLock::new(),
             payload,
         })
     }
@@ -52,6 +55,11 @@ impl<P> Policy<P> {
 
     pub(super) fn access_rules(&self) -> Option<&Arc<AccessRules>> {
         self.access_rules.as_ref()
+    }
+
+    pub(super) fn access_rules_if_exempt(&self) -> Option<&Arc<AccessRules>> {
+        let build = || AccessRules::of(&self.name, &self.body()?.without_authentication());
+        self.access_rules_if_exempt.get_or_init(build).as_ref()
     }
 
     fn body(&self) -> Option<&PolicyBody> {
@@ -85,16 +93,14 @@ impl<P> Policy<P> {
         Some(clients.all(|client| allow.contains(client)))
     }
 
-    pub(super) fn admits_without_credentials(&self, client: IpAddr) -> bool {
-        !self.has_authentication() && !self.denies(client) && self.allows(std::iter::once(client)) != Some(false)
+    pub(super) fn admits_address(&self, client: IpAddr) -> bool {
+        !self.denies(client) && self.allows(std::iter::once(client)) != Some(false)
     }
 
-    /// Returns whether Basic credentials are hidden from later policies of other namespaces. Those of annotations are
-    /// not, because ingress-nginx sends them to the global authentication service.
-    pub(super) fn hides_password(&self) -> bool {
-        let Some(suffix) = self.name.variant.strip_prefix(PolicyName::ROUTE_POLICY) else { return false };
-        // The variant for `noAuthPaths` has a suffix and no `basic`, but browsers send the password there too.
-        !suffix.is_empty() || self.body().is_some_and(|body| body.basic.is_some())
+    /// Returns whether Basic credentials are hidden from exempt backends, and from later policies of other namespaces.
+    /// Those of annotations are not, because ingress-nginx sends them to both.
+    pub fn hides_password(&self) -> bool {
+        self.name.variant == PolicyName::ROUTE_POLICY && self.body().is_some_and(|body| body.basic.is_some())
     }
 
     /// Returns the response of the first rule that matches as an error.

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use config::{ExternalAuth, Jwks, Jwt, JwtIssuer, Kind, LimitKey, Network, ObjectRef, PolicyBody, RouteAction};
+use config::{
+    Authentication, ExternalAuth, Jwks, Jwt, JwtIssuer, Kind, LimitKey, Network, ObjectRef, PolicyBody, RouteAction,
+};
 use router::{Check, CheckedRequest, EarlyResponse, Networks, Pending, Reason, RequestInfo, cors};
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
@@ -33,7 +35,8 @@ impl<'a> Explainer<'a> {
                 Check::Access(at) => {
                     self.allow_list(policies[at], info.client);
                     if result == Ok(None) && policies[at].body.has_authentication() {
-                        self.record(Stage::Policy, "satisfy any", policies[at].origin, "no credentials are required");
+                        let why = if checks.authenticates(at, info) { "satisfy any" } else { "exempt" };
+                        self.record(Stage::Policy, why, policies[at].origin, "no credentials are required");
                     }
                 }
             }
@@ -162,18 +165,21 @@ impl<'a> Explainer<'a> {
 
     fn credentials(&mut self, policy: Policy<'_>, one_suffices: bool, info: &RequestInfo<'_>) -> StepResult {
         let Policy { origin, body } = policy;
-        let password = body.basic.as_ref().map(|basic| {
-            self.record(Stage::Policy, "basic auth", origin, format!("realm {:?}", basic.realm));
-            Condition {
-                any_of: vec![Need::Password],
-                otherwise: Outcome::response(Reason::Basic, 401, "missing or invalid credentials"),
-            }
-        });
-        let token = body.jwt.as_ref().map(|jwt| self.jwt(jwt, origin));
-        let approval = body.external.as_ref().map(|external| self.external(external, origin, info));
-        let mut checks = password.into_iter().chain(token).map(Ok).chain(approval);
+        let mut checks = Vec::new();
+        for method in body.authentication() {
+            checks.push(match method {
+                Authentication::Basic(basic) => {
+                    self.record(Stage::Policy, "basic auth", origin, format!("realm {:?}", basic.realm));
+                    let otherwise = Outcome::response(Reason::Basic, 401, "missing or invalid credentials");
+                    Ok(Condition { any_of: vec![Need::Password], otherwise })
+                }
+                Authentication::Jwt(jwt) => Ok(self.jwt(jwt, origin)),
+                Authentication::External(external) => self.external(external, origin, info),
+            });
+        }
+
         if !one_suffices {
-            return checks.try_for_each(|check| check.map(|condition| self.conditions.push(condition)));
+            return checks.into_iter().try_for_each(|check| check.map(|condition| self.conditions.push(condition)));
         }
         // The last check decides the response if none passes.
         let mut any_of = Vec::new();

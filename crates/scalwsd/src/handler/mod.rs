@@ -128,17 +128,19 @@ impl Handler {
         let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
         let mut origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
         origin.subrequests = &subrequests;
-        let computed_headers = {
+        let mut admission = Admission::new(&routed.route.checks, &head.headers);
+        let computed = {
             let info = origin.request_info(head, &routed.path, None, &budget);
-            decoration.expand(&info);
-            expand_headers(&options.computed_request_headers, &info)
+            ComputedHeaders::expand(&info, &admission, &mut decoration)
         };
-        origin.computed_headers = Some(&computed_headers);
+        origin.computed_headers = computed.as_ref().map(|computed| &computed.for_services);
         let compression = routed.route.compression().or(options.compression.as_ref());
         let encoding = compression.and_then(|settings| compression::negotiate(settings, head));
-        let mut admission = Admission::new(&routed.route.checks, &head.headers);
         let response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record, charge).await {
-            Ok(()) => action::run(&routed, &origin, &admission, Exchange { record, head, body, charge }).await,
+            Ok(()) => {
+                origin.computed_headers = computed.as_ref().map(|computed| &computed.for_backend);
+                action::run(&routed, &origin, &admission, Exchange { record, head, body, charge }).await
+            }
             Err(denial) => denied(record, denial),
         };
 
@@ -168,6 +170,31 @@ impl Handler {
         let mut record = RequestRecord::new(telemetry, Arc::clone(peer), head, client.address, options.access_log);
         record.head_memory = charge.reserve_head(request_memory(&head.uri, &head.headers));
         record
+    }
+}
+
+/// The listener's request headers that have variables, expanded for one request.
+struct ComputedHeaders {
+    /// Authentication services verify the client's credentials, so their variables see the whole request.
+    for_services: HeaderEdits,
+    for_backend: HeaderEdits,
+}
+
+impl ComputedHeaders {
+    /// Also expands the listener's response headers. Returns `None` if no header has variables.
+    fn expand(info: &RequestInfo<'_>, admission: &Admission<'_>, decoration: &mut Decoration<'_>) -> Option<Box<Self>> {
+        let templates = &decoration.options.computed_request_headers;
+        if templates.is_empty() && decoration.options.computed_response_headers.is_empty() {
+            return None;
+        }
+
+        let hidden = admission.headers_for_variables(info.headers);
+        let redacted = RequestInfo { headers: hidden.as_ref().unwrap_or(info.headers), ..*info };
+        decoration.expand(&redacted);
+
+        // Nothing is hidden only on a route without authentication, which calls no service.
+        let for_services = if hidden.is_some() { expand_headers(templates, info) } else { HeaderEdits::default() };
+        Some(Box::new(ComputedHeaders { for_services, for_backend: expand_headers(templates, &redacted) }))
     }
 }
 

@@ -1,15 +1,16 @@
 //! Evaluates a route's policies for one request, and applies their header changes.
 
-use http::header::AUTHORIZATION;
+use config::AuthExemption;
+use http::header::{AUTHORIZATION, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
-use router::{CheckedRequest, Pending, RequestInfo};
+use router::{CheckedRequest, EarlyResponse, Pending, RequestInfo};
 
 use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
 use super::header_changes::{HeaderChanges, expand_headers, header_value};
 use super::jwt::bearer_token;
 use super::limits::Counted;
-use super::{AdmissionRequest, Denial, PolicyState, RouteChecks, Slot};
+use super::{AdmissionRequest, Authenticator, Denial, PolicyState, RouteChecks, Slot};
 use crate::clock;
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
@@ -25,14 +26,6 @@ pub struct Admission<'a> {
     response_values: Vec<Option<HeaderValue>>,
     /// Whether `Authorization` holds a token that a policy has validated.
     has_valid_token: bool,
-}
-
-/// A way to authenticate.
-#[derive(Clone, Copy)]
-enum Method {
-    Basic,
-    Jwt,
-    External,
 }
 
 impl<'a> Admission<'a> {
@@ -61,7 +54,7 @@ impl<'a> Admission<'a> {
         if self.header_changes().all(|changes| changes.response.is_empty()) {
             return;
         }
-        let hidden = self.checks.headers_for_response(info.headers);
+        let hidden = self.headers_for_variables(info.headers);
         let info = RequestInfo { headers: hidden.as_ref().unwrap_or(info.headers), ..*info };
         for header in self.header_changes().flat_map(|changes| &changes.response) {
             self.response_values.push(header_value(&info, &header.value));
@@ -122,73 +115,106 @@ impl<'a> Admission<'a> {
         body: &mut UnreadBody,
         claim: &mut Option<(usize, u64)>,
     ) -> Result<(), Denial> {
-        let one_suffices = self.checks.policies()[at].has_alternatives();
+        let policy = &self.checks.policies()[at];
+        let one_suffices = policy.has_alternatives();
+        let mut has_passed = false;
         let mut denied = None;
-        for method in [Method::Basic, Method::Jwt, Method::External] {
-            match self.verify(at, method, incoming, body, claim).await {
-                Some(Ok(())) if one_suffices => return Ok(()),
-                Some(Err(denial)) if one_suffices => denied = Some(denial.after(denied)),
-                Some(Err(denial)) => return Err(denial),
-                Some(Ok(())) | None => {}
+        for authenticator in &policy.payload.authenticators {
+            match self.verify(at, authenticator, incoming, body, claim).await {
+                Ok(()) if one_suffices => return Ok(()),
+                Ok(()) => has_passed = true,
+                Err(denial) if one_suffices => denied = Some(denial.after(denied)),
+                Err(denial) => return Err(denial),
             }
         }
-        denied.map_or(Ok(()), Err)
+
+        // The router has asked for credentials, so the request also fails if no method ran.
+        if has_passed { Ok(()) } else { Err(denied.unwrap_or_else(|| EarlyResponse::PolicyNotLive.into())) }
     }
 
-    /// Returns `None` if the policy does not have this method.
     async fn verify(
         &mut self,
         at: usize,
-        method: Method,
+        authenticator: &Authenticator,
         incoming: &AdmissionRequest<'_>,
         body: &mut UnreadBody,
         claim: &mut Option<(usize, u64)>,
-    ) -> Option<Result<(), Denial>> {
+    ) -> Result<(), Denial> {
         let checks = self.checks;
         let policy = &checks.policies()[at].payload;
         let RequestInfo { client, headers, .. } = incoming.info;
-        match method {
-            Method::Basic => Some(policy.basic.as_ref()?.check(headers, client).await),
-            Method::Jwt => {
-                let jwt = policy.jwt.as_ref()?;
-                Some(Box::pin(jwt.check(headers)).await.and_then(|valid| {
-                    self.auth_output.add_claims(jwt.headers(&valid)?);
-                    self.has_valid_token |= bearer_token(headers).is_some();
-                    if let Some(hash) = policy.limits.as_ref().and_then(|limits| limits.hash_claim(&valid)) {
-                        *claim = Some((at, hash));
-                    }
-                    Ok(())
-                }))
+        match authenticator {
+            Authenticator::Basic(basic) => basic.check(headers, client).await,
+            Authenticator::Jwt(jwt) => {
+                let valid = Box::pin(jwt.check(headers)).await?;
+                self.auth_output.add_claims(jwt.headers(&valid)?);
+                self.has_valid_token |= bearer_token(headers).is_some();
+                if let Some(hash) = policy.limits.as_ref().and_then(|limits| limits.hash_claim(&valid)) {
+                    *claim = Some((at, hash));
+                }
+                Ok(())
             }
-            Method::External => {
-                let external = policy.external.as_ref()?;
+            Authenticator::External(external) => {
                 self.auth_output.claim_names = self.claim_names().cloned().collect();
                 let hidden = checks.headers_for_policy(at, headers);
                 let info = RequestInfo { headers: hidden.as_ref().unwrap_or(headers), ..incoming.info };
                 let incoming = AdmissionRequest { info, ..*incoming };
-                Some(Box::pin(external.check(&incoming, body, &mut self.auth_output)).await)
+                Box::pin(external.check(&incoming, body, &mut self.auth_output)).await
             }
         }
     }
 
     /// Removes Basic credentials and spoofed identity headers, whichever control allowed the request.
     pub fn redact(&self, headers: &mut HeaderMap) {
-        if !self.has_valid_token && self.policies().any(|policy| policy.basic.is_some()) {
-            headers.remove(AUTHORIZATION);
+        for (at, authenticator) in self.authenticators() {
+            let Authenticator::Basic(_) = authenticator else { continue };
+            if !self.is_exempt(at) && !self.has_valid_token {
+                headers.remove(AUTHORIZATION);
+            } else if self.checks.policies()[at].hides_password()
+                && let Some(others) = router::without_password(headers)
+            {
+                // Browsers send the password to exempt paths too.
+                *headers = others;
+            }
         }
+
         HeaderEdits::removing(self.identity_names()).apply(headers);
         if let Some(id) = self.request_id() {
             headers.insert(X_REQUEST_ID, id);
         }
     }
 
+    /// Returns the headers for variables that are expanded before [`Admission::redact`], or `None` if the route has no
+    /// authentication.
+    pub fn headers_for_variables(&self, headers: &HeaderMap) -> Option<HeaderMap> {
+        self.authenticators().next()?;
+        let mut redacted = headers.clone();
+        self.redact(&mut redacted);
+        Some(redacted)
+    }
+
+    /// Returns the authentication methods of all policies, each with the index of its policy.
+    fn authenticators(&self) -> impl Iterator<Item = (usize, &Authenticator)> {
+        self.policies().enumerate().flat_map(|(at, policy)| policy.authenticators.iter().map(move |one| (at, one)))
+    }
+
+    /// Returns whether the whole route is exempt from the authentication of the policy at index `at`.
+    fn is_exempt(&self, at: usize) -> bool {
+        self.checks.auth_exemption(at) == Some(AuthExemption::All)
+    }
+
     fn identity_names(&self) -> impl Iterator<Item = &HeaderName> {
-        let services = self.policies().flat_map(|policy| &policy.external);
-        services.flat_map(|external| &external.response_headers).chain(self.claim_names())
+        self.authenticators().flat_map(|(at, authenticator)| {
+            // An exempt backend may verify the client's credentials itself, as a login service does.
+            let is_exempt = self.is_exempt(at);
+            let is_kept = move |name: &HeaderName| is_exempt && (name == AUTHORIZATION || name == COOKIE);
+            authenticator.identity_headers().iter().filter(move |name| !is_kept(name))
+        })
     }
 
     fn claim_names(&self) -> impl Iterator<Item = &HeaderName> {
-        self.policies().flat_map(|policy| &policy.jwt).flat_map(|jwt| jwt.header_names())
+        let tokens = self.authenticators().filter(|(_, authenticator)| matches!(authenticator, Authenticator::Jwt(_)));
+        tokens.flat_map(|(_, authenticator)| authenticator.identity_headers())
     }
 
     /// Returns the request headers that the policies set or remove.

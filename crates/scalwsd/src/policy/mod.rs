@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{Name, PolicyBody, PolicyName};
-use http::Request;
+use config::{Authentication, Name, PolicyBody, PolicyName};
+use http::{HeaderName, Request};
 use router::RequestInfo;
 
 pub use self::admission::Admission;
@@ -44,12 +44,29 @@ pub type RouteChecks = router::RouteChecks<PolicyState>;
 /// The parts of a policy that the router leaves to the proxy.
 #[derive(Debug)]
 pub struct PolicyState {
-    basic: Option<Box<Basic>>,
-    jwt: Option<Box<Jwt>>,
-    external: Option<Box<External>>,
+    authenticators: Box<[Authenticator]>,
     limits: Option<Box<Limits>>,
     cors: Option<Box<Cors>>,
     headers: Option<Box<HeaderChanges>>,
+}
+
+/// The runtime form of [`Authentication`].
+#[derive(Debug)]
+enum Authenticator {
+    Basic(Box<Basic>),
+    Jwt(Box<Jwt>),
+    External(Box<External>),
+}
+
+impl Authenticator {
+    /// Returns the headers that tell the backend who the client is. A client must not supply them.
+    fn identity_headers(&self) -> &[HeaderName] {
+        match self {
+            Authenticator::Basic(_) => &[],
+            Authenticator::Jwt(jwt) => &jwt.header_names,
+            Authenticator::External(external) => &external.response_headers,
+        }
+    }
 }
 
 /// The live policies, and the state that survives their rebuilds.
@@ -78,14 +95,23 @@ impl Policies {
     ) -> Result<(), Fault> {
         // Keeps the login and key caches alive until the new policy references them.
         let _before = self.live.remove(&name.to_name());
-        let basic = body.basic.as_ref().map(|basic| Basic::build(&name.namespace, basic, keys, &mut self.verifiers));
-        let jwt = body.jwt.as_ref().map(|jwt| Jwt::build(jwt, pools, keys, &mut self.key_caches));
-        let external = body.external.as_ref().map(|external| External::build(external, pools, keys));
+
+        let mut authenticators = Vec::new();
+        for method in body.authentication() {
+            authenticators.push(match method {
+                Authentication::Basic(basic) => {
+                    Authenticator::Basic(Basic::build(&name.namespace, basic, keys, &mut self.verifiers)?.into())
+                }
+                Authentication::Jwt(jwt) => {
+                    Authenticator::Jwt(Jwt::build(jwt, pools, keys, &mut self.key_caches)?.into())
+                }
+                Authentication::External(auth) => Authenticator::External(External::build(auth, pools, keys)?.into()),
+            });
+        }
+
         let limits = body.limits.as_ref().map(|limits| Limits::build(name, limits, &self.counters, store));
         let state = PolicyState {
-            basic: basic.transpose()?.map(Box::new),
-            jwt: jwt.transpose()?.map(Box::new),
-            external: external.transpose()?.map(Box::new),
+            authenticators: authenticators.into(),
             limits: limits.transpose()?.map(Box::new),
             cors: body.cors.as_ref().map(Cors::build).transpose()?.map(Box::new),
             headers: HeaderChanges::build(body, keys)?.map(Box::new),

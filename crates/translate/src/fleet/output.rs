@@ -131,7 +131,7 @@ impl Builder<'_> {
         let name = pool::of_target(&mut self.shared, &found.ok()?);
         self.backend = Some(BackendRef::from(&name));
         let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
-        route.policies = self.rules.plain.access.fleet_chain(&self.rules.policies).finish(&mut self.shared);
+        self.rules.plain.access.fleet_chain(&self.rules.policies).apply(&mut route, &mut self.shared);
         Some(route)
     }
 }

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use config::{
-    BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, Level, PolicyBody, PoolName, Template,
+    AuthExemption, BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, Level, PolicyBody, PoolName,
+    Template,
 };
 
 use super::annotations::{Annotations, Basic, ClientCertificates, External, POLICY, Rejection, header_template};
@@ -47,20 +48,19 @@ pub(crate) struct ResolvedAnnotations {
     pub(crate) mirror: Option<(PoolName, SharedResources)>,
     /// All routes use one policy, so that they share its rate limits.
     pub(crate) policy: Option<Policy>,
-    /// The policy of routes below `noAuthPaths`.
-    pub(crate) policy_without_auth: Option<Policy>,
     /// The RoutePolicies, in order.
     pub(crate) route_policies: Vec<(Level, Arc<Compiled>)>,
 }
 
 impl ResolvedAnnotations {
-    /// Adds the policies of the Ingress to those of its fleet, for a route that may be `exempt` from authentication.
-    pub(crate) fn chain<'a>(&'a self, mut chain: PolicyChain<'a>, exempt: bool) -> PolicyChain<'a> {
-        chain.skips_global_auth |= exempt;
+    /// Adds the policies of the Ingress to those of its fleet. `exemption` applies to all of them.
+    pub(crate) fn chain<'a>(&'a self, mut chain: PolicyChain<'a>, exemption: Option<AuthExemption>) -> PolicyChain<'a> {
+        chain.global_auth_exemption = chain.global_auth_exemption.max(exemption);
         for (_, policy) in &self.route_policies {
-            chain.push_outer(policy, exempt);
+            chain.push_outer(policy, exemption);
         }
-        chain.outer.extend(if exempt { &self.policy_without_auth } else { &self.policy });
+        chain.outer.extend(&self.policy);
+        chain.exempt(self.policy.as_ref(), exemption);
         chain
     }
 }
@@ -77,7 +77,6 @@ pub(crate) static NONE: ResolvedAnnotations = ResolvedAnnotations {
     backend_certificate: None,
     mirror: None,
     policy: None,
-    policy_without_auth: None,
     route_policies: Vec::new(),
 };
 
@@ -228,30 +227,25 @@ impl<'a> Resolver<'a> {
         let access = &self.parsed.annotations.access;
         let usual = &self.settings.default_allow_source_ranges;
         let copied = || (access.address_suffices() && !usual.is_empty()).then(|| usual.clone());
-        let without_auth = PolicyBody {
+        let mut shared = SharedResources::default();
+        let mut body = PolicyBody {
             deny: access.deny.clone().unwrap_or_default(),
             allow: access.allow.clone().or_else(copied),
             limits: access.limits.clone(),
             cors: access.cors.clone(),
+            basic: self.of("auth-secret", &access.basic, |resolver, basic| resolver.basic(basic, &mut shared)),
+            external: self.of("auth-url", &access.external, |resolver, auth| resolver.external(auth, &mut shared)),
             ..PolicyBody::default()
         };
-        let mut shared = SharedResources::default();
-        let basic = self.of("auth-secret", &access.basic, |resolver, basic| resolver.basic(basic, &mut shared));
-        let external =
-            self.of("auth-url", &access.external, |resolver, external| resolver.external(external, &mut shared));
-        if basic.is_some() || external.is_some() {
-            let whole = PolicyBody { basic, external, satisfy: access.satisfy, ..without_auth.clone() };
-            self.found.policy = self.policy("access", whole, shared);
-            if self.found.policy.is_some() {
-                self.found.policy_without_auth = self.policy("no-auth", without_auth, SharedResources::default());
-            }
-        } else if without_auth != PolicyBody::default() {
-            self.found.policy = self.policy("access", without_auth, shared);
-            self.found.policy_without_auth = self.found.policy.clone();
+        if body.has_authentication() {
+            body.satisfy = access.satisfy;
+        }
+        if body != PolicyBody::default() {
+            self.found.policy = self.policy(body, shared);
         }
     }
 
-    fn policy(&mut self, variant: &str, body: PolicyBody, shared: SharedResources) -> Option<Policy> {
+    fn policy(&mut self, body: PolicyBody, shared: SharedResources) -> Option<Policy> {
         let lists = [
             (body.allow.as_ref().map_or(0, Vec::len), "allowlist-source-range"),
             (body.deny.len(), "denylist-source-range"),
@@ -260,7 +254,7 @@ impl<'a> Resolver<'a> {
             (body.external.as_ref().map_or(0, |external| external.response_headers.len()), "auth-response-headers"),
         ];
         let (_, longest) = lists.into_iter().max().unwrap_or_default();
-        let made = Policy::new(&object_ref(&self.parsed.key), variant, body, shared);
+        let made = Policy::new(&object_ref(&self.parsed.key), "access", body, shared);
         made.map_err(|why| self.refuse(longest, format!("the generated policy is invalid ({why}); shorten the list")))
             .ok()?
     }

@@ -23,7 +23,8 @@ use super::settings_schema::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProxySettings {
-    /// Paths at or below these skip basic and external authentication (`no-auth-locations`).
+    /// Paths at or below these skip authentication; for the default path, only GET and HEAD of an ACME token do
+    /// (`no-auth-locations`).
     #[schemars(schema_with = "paths")]
     pub no_auth_paths: Vec<String>,
     /// Clients that get 403 from every Ingress and route, regardless of their own lists (`block-cidrs`).

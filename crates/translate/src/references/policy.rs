@@ -7,6 +7,7 @@ use crate::model::SharedResources;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Policy {
     pub(crate) name: PolicyName,
+    pub(crate) has_auth: bool,
     /// The policy resource and everything that it refers to.
     pub(crate) shared: SharedResources,
 }
@@ -23,12 +24,13 @@ impl Policy {
             return Ok(None);
         }
         let (name, id) = names(origin, variant);
+        let has_auth = body.has_authentication();
         let resource = Envelope::with_body(id.clone(), vec![origin.clone()], None, &Body::Policy(body));
         if let State::NotLive { message, .. } = config::load(id, &resource.bytes).map_err(|error| error.why)?.state {
             return Err(message);
         }
         shared.resource(resource);
-        Ok(Some(Policy { name, shared }))
+        Ok(Some(Policy { name, has_auth, shared }))
     }
 
     /// Returns a policy that is never live, so that its routes return 503.
@@ -37,7 +39,7 @@ impl Policy {
         let reason = Disabled { code: "SettingRefused".to_owned(), message: config::text::sanitize(why, 200) };
         let mut shared = SharedResources::default();
         shared.resource(Envelope::without_body(id, vec![origin.clone()], None, reason));
-        Policy { name, shared }
+        Policy { name, has_auth: false, shared }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Puts the policies of a route in order, whichever API the route and the policies were written in.
 
-use config::{ExternalAuth, ObjectRef, PolicyBody, PolicyName};
+use config::{ACME_CHALLENGE_PATH, AuthExemption, ExternalAuth, ObjectRef, PolicyBody, PolicyName, RouteAction};
 
 use super::policy::Policy;
 use super::pool::{self, Server};
@@ -56,6 +56,15 @@ impl FleetPolicies {
     }
 }
 
+/// Returns the widest exemption that the fleet's `noAuthPaths` give a route. `lies_below` takes one of the paths.
+pub(crate) fn auth_exemption(no_auth_paths: &[String], lies_below: impl Fn(&str) -> bool) -> Option<AuthExemption> {
+    let exemption = |path: &String| match path.trim_end_matches('/') {
+        ACME_CHALLENGE_PATH => AuthExemption::AcmeChallenges,
+        _ => AuthExemption::All,
+    };
+    no_auth_paths.iter().filter(|path| lies_below(path)).map(exemption).max()
+}
+
 /// The policies of one route. They apply in the order fleet, outer, `globalAuth`, inner.
 #[derive(Default)]
 pub(crate) struct PolicyChain<'a> {
@@ -64,8 +73,10 @@ pub(crate) struct PolicyChain<'a> {
     pub(crate) replaces_deny_list: bool,
     /// Whether the route replaces the fleet's default allow list.
     pub(crate) replaces_allow_list: bool,
-    /// Whether the route is exempt from `globalAuth`.
-    pub(crate) skips_global_auth: bool,
+    /// The requests that skip `globalAuth`.
+    pub(crate) global_auth_exemption: Option<AuthExemption>,
+    /// The requests that skip the authentication of other policies.
+    pub(crate) auth_exemptions: Vec<(PolicyName, AuthExemption)>,
     /// Whether the route forwards connections, which have no User-Agent.
     pub(crate) is_stream: bool,
     /// The policies before `globalAuth`, whose identity headers therefore win over theirs.
@@ -77,15 +88,32 @@ pub(crate) struct PolicyChain<'a> {
 }
 
 impl<'a> PolicyChain<'a> {
-    /// Adds a RoutePolicy to the outer policies. An `exempt` route gets it without its authentication.
-    pub(crate) fn push_outer(&mut self, policy: &'a Compiled, exempt: bool) {
-        self.outer.extend(policy.resource(exempt));
+    /// Adds a RoutePolicy to the outer policies.
+    pub(crate) fn push_outer(&mut self, policy: &'a Compiled, exemption: Option<AuthExemption>) {
+        self.outer.extend(&policy.resource);
         self.outer_has_rules |= policy.has_rules;
+        self.exempt(policy.resource.as_ref(), exemption);
+    }
+
+    /// Lets some requests skip the authentication of a policy, if it has any.
+    pub(crate) fn exempt(&mut self, policy: Option<&Policy>, exemption: Option<AuthExemption>) {
+        if let Some((policy, exemption)) = policy.zip(exemption)
+            && policy.has_auth
+        {
+            self.auth_exemptions.push((policy.name.clone(), exemption));
+        }
+    }
+
+    /// Gives an HTTP route its policies and exemptions, and adds their resources to `shared`.
+    pub(crate) fn apply(mut self, route: &mut RouteAction, shared: &mut SharedResources) {
+        self.exempt(self.fleet.and_then(|fleet| fleet.auth.as_ref()), self.global_auth_exemption);
+        route.policies = self.names(shared);
+        route.auth_exemptions = self.auth_exemptions;
     }
 
     /// Returns the names of the policies in order, and adds their resources to `shared`.
-    pub(crate) fn finish(self, shared: &mut SharedResources) -> Vec<PolicyName> {
-        let mut all = Vec::new();
+    pub(crate) fn names(&self, shared: &mut SharedResources) -> Vec<PolicyName> {
+        let mut all: Vec<&Policy> = Vec::new();
         let mut global_auth = None;
         if let Some(fleet) = self.fleet {
             all.extend(&fleet.blocked);
@@ -98,18 +126,19 @@ impl<'a> PolicyChain<'a> {
             if !self.is_stream {
                 all.extend(&fleet.user_agents);
             }
-            if !self.skips_global_auth {
+            // An exempt HTTP route keeps the policy, which removes the client's copies of its identity headers.
+            if !self.is_stream || self.global_auth_exemption != Some(AuthExemption::All) {
                 global_auth = fleet.auth.as_ref();
             }
         }
         if self.outer_has_rules {
             all.extend(global_auth);
-            all.extend(self.outer);
+            all.extend(&self.outer);
         } else {
-            all.extend(self.outer);
+            all.extend(&self.outer);
             all.extend(global_auth);
         }
-        all.extend(self.inner);
+        all.extend(&self.inner);
         for policy in &all {
             shared.extend(&policy.shared);
         }

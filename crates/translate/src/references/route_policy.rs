@@ -12,16 +12,11 @@ use super::pool::Server;
 use super::subrequest::{SETTING, SubrequestTarget};
 use crate::objects::{NamespacedName, Tenancy};
 
-/// The variants of the resources of a policy: the whole policy, and the one without authentication.
-pub(crate) const VARIANTS: [&str; 2] = [PolicyName::ROUTE_POLICY, "RoutePolicy:no-auth"];
-
-/// Returns the IDs of the resources that a RoutePolicy can have.
-pub fn route_policy_resources(key: &NamespacedName) -> [ResourceId; 2] {
-    VARIANTS.map(|variant| {
-        let name =
-            PolicyName { namespace: key.namespace.to_string(), name: key.name.to_string(), variant: variant.into() };
-        ResourceId { kind: Kind::Policy, name: name.to_name() }
-    })
+/// Returns the ID of the resource of a RoutePolicy.
+pub fn route_policy_resource(key: &NamespacedName) -> ResourceId {
+    let variant = PolicyName::ROUTE_POLICY.to_owned();
+    let name = PolicyName { namespace: key.namespace.to_string(), name: key.name.to_string(), variant };
+    ResourceId { kind: Kind::Policy, name: name.to_name() }
 }
 
 /// A RoutePolicy, valid or not.
@@ -41,16 +36,13 @@ pub(crate) type TargetPolicies = BTreeMap<Option<String>, Vec<Arc<RoutePolicy>>>
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Compiled {
     /// `None` if there is nothing for the proxy to enforce.
-    pub(crate) whole: Option<Policy>,
-    /// The variant for routes below `noAuthPaths`.
-    pub(crate) without_auth: Option<Policy>,
+    pub(crate) resource: Option<Policy>,
     pub(crate) forwarding: ForwardSettings,
     pub(crate) auth_request_headers: Vec<(String, Template)>,
     /// The names of the response headers that are changed, in lower case.
     pub(crate) response_header_names: Vec<String>,
     /// The URLs of the authentication service and the key set.
     pub(crate) servers: Vec<(Server, Template)>,
-    pub(crate) has_auth: bool,
     pub(crate) has_rules: bool,
     /// Whether it has limits, CORS, header changes or settings for forwarding, which have no effect on a stream.
     pub(crate) has_http_settings: bool,
@@ -61,7 +53,7 @@ pub(crate) struct Compiled {
 /// Omits the header values, which are often credentials.
 impl fmt::Debug for Compiled {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Compiled").field("whole", &self.whole).finish_non_exhaustive()
+        f.debug_struct("Compiled").field("resource", &self.resource).finish_non_exhaustive()
     }
 }
 
@@ -85,9 +77,9 @@ impl RoutePolicy {
 
     fn with_pools(&self, compiled: &Compiled, tenancy: &Tenancy) -> Result<Arc<Compiled>, String> {
         let mut bound = compiled.clone();
-        if let Some(whole) = &mut bound.whole {
+        if let Some(resource) = &mut bound.resource {
             for target in &self.targets {
-                target.pool(&mut whole.shared, tenancy, false)?;
+                target.pool(&mut resource.shared, tenancy, false)?;
             }
         }
         Ok(Arc::new(bound))
@@ -95,13 +87,8 @@ impl RoutePolicy {
 }
 
 impl Compiled {
-    /// Returns the resource for a route, which may be `exempt` from authentication.
-    pub(crate) fn resource(&self, exempt: bool) -> Option<&Policy> {
-        if exempt { self.without_auth.as_ref() } else { self.whole.as_ref() }
-    }
-
     /// Returns whether the policy can deny a request for something that a TCP, TLS or UDP stream does not show.
     pub(crate) fn requires_http(&self) -> bool {
-        self.has_auth || self.has_rules
+        self.has_rules || self.resource.as_ref().is_some_and(|resource| resource.has_auth)
     }
 }

@@ -1,8 +1,8 @@
 //! The spec of a RoutePolicy is validated and becomes the body of a policy resource.
 
 use config::{
-    AuthMethod, BasicAuth, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody, Rate, RequiredClaim,
-    ResponseHeader, Satisfy, Template, text,
+    AuthMethod, BasicAuth, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody, PolicyName, Rate,
+    RequiredClaim, ResponseHeader, Satisfy, Template, text,
 };
 
 use super::fields::{Parsed, claim_name, cookie_name, each, field, header_name, invalid, networks, read_header_name};
@@ -17,7 +17,7 @@ use crate::objects::{
 use crate::references::forward_settings::{ForwardSettings, Value};
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
-use crate::references::route_policy::{Compiled, VARIANTS};
+use crate::references::route_policy::Compiled;
 
 /// The maximum length of each list of headers. These limits are also in the CRD schema.
 const HEADERS_MAX: usize = 64;
@@ -80,8 +80,8 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     }
     let (rules, regex_bytes) = rules::compile(rule_specs)?;
     let allow = allow_source_ranges.as_deref();
-    // What also applies below `noAuthPaths`: everything except authentication.
-    let mut common = PolicyBody {
+    // Everything that refers to no file or pool.
+    let common = PolicyBody {
         deny: networks("spec.denySourceRanges", deny_source_ranges)?,
         allow: allow.map(|ranges| networks("spec.allowSourceRanges", ranges)).transpose()?,
         limits: limits_spec.as_ref().map(|spec| limits(spec, jwt.is_some())).transpose()?,
@@ -90,7 +90,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         response_headers: response_headers(response_headers_spec)?,
         ..PolicyBody::default()
     };
-    let mut headers = request_headers("spec.requestHeaders", request_headers_spec, false)?;
+    let headers = request_headers("spec.requestHeaders", request_headers_spec, false)?;
     let auth_request_headers = request_headers("spec.authRequestHeaders", auth_request_headers, true)?;
     let policy = (id.key().namespace.to_string(), id.key().name.to_string());
     let forwarding = ForwardSettings { policy, body_bytes: *max_body_bytes, values: forwarding::values(spec)? };
@@ -105,36 +105,17 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     let basic = basic_auth.as_ref().map(|basic| compiler.basic(&basic.realm)).transpose()?;
     let jwt = jwt.as_ref().map(|jwt| compiler.jwt(jwt)).transpose()?;
     let external = external_auth.as_ref().map(|auth| compiler.external(auth, &auth_request_headers)).transpose()?;
-    let has_auth = basic.is_some() || jwt.is_some() || external.is_some();
-    let claims = jwt.iter().flat_map(|jwt| &jwt.claim_headers).map(|(_, header)| header);
-    let mut identity: Vec<_> = claims.chain(external.iter().flat_map(|auth| &auth.response_headers)).cloned().collect();
-    // Browsers send the password to paths without authentication too.
-    identity.extend(basic.is_some().then(|| "authorization".to_owned()));
+    let request_headers = headers_file("spec.requestHeaders", &headers, &mut compiler.shared)?;
 
     let satisfy = if *satisfy == PolicySatisfy::Any { Satisfy::Any } else { Satisfy::All };
-    let body = PolicyBody { basic, jwt: jwt.map(Box::new), external, satisfy, ..common.clone() };
-    let whole = resource(id, VARIANTS[0], body, &headers, compiler.shared)?;
     let response_header_names = common.response_headers.iter().map(|header| header.name.clone()).collect();
-    // The backend trusts the identity headers on every path, including those without authentication.
-    for name in identity {
-        if headers.iter().all(|(other, _)| *other != name) {
-            headers.push((name, Template::default()));
-        }
-    }
-    // Without a token, clients are counted by their address.
-    if let Some(limits) = &mut common.limits {
-        limits.key.take_if(|key| matches!(key, LimitKey::Claim(_)));
-    }
-    let without_auth =
-        if has_auth { resource(id, VARIANTS[1], common, &headers, SharedResources::default())? } else { whole.clone() };
+    let body = PolicyBody { basic, jwt: jwt.map(Box::new), external, satisfy, request_headers, ..common };
     Ok(Compiled {
-        whole,
-        without_auth,
+        resource: field("spec", Policy::new(&id.reference(), PolicyName::ROUTE_POLICY, body, compiler.shared))?,
         forwarding,
         auth_request_headers,
         response_header_names,
         servers: compiler.servers,
-        has_auth,
         has_rules: !rule_specs.is_empty(),
         has_http_settings,
         regex_bytes,
@@ -152,17 +133,6 @@ fn target(at: &str, target: &PolicyTarget) -> Parsed<()> {
         return invalid(at, why);
     }
     Ok(())
-}
-
-fn resource(
-    id: &ObjectId,
-    variant: &str,
-    mut body: PolicyBody,
-    request_headers: &[(String, Template)],
-    mut shared: SharedResources,
-) -> Parsed<Option<Policy>> {
-    body.request_headers = headers_file("spec.requestHeaders", request_headers, &mut shared)?;
-    field("spec", Policy::new(&id.reference(), variant, body, shared))
 }
 
 /// Adds headers to `shared` as a secret file, because their values are often credentials.

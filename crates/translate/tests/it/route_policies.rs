@@ -131,25 +131,6 @@ fn request_header_values_are_only_in_secret_files() {
 }
 
 #[test]
-fn a_password_is_removed_on_paths_without_authentication() {
-    let users = json!({
-        "apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "a", "name": "users"},
-        "stringData": {"auth": "ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw="},
-    });
-    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
-    let paths = json!([{"path": "/.well-known/acme-challenge/token", "pathType": "Exact", "backend": backend}]);
-    let spec = json!({"ingressClassName": "nginx", "rules": [{"host": "h.x.io", "http": {"paths": paths}}]});
-    let mut exempt = manifest("Ingress", "a", "i", 0, spec);
-    exempt["apiVersion"] = json!("networking.k8s.io/v1");
-    exempt["metadata"]["annotations"] = json!({POLICY: "p"});
-    let basic = policy("p", 0, json!({"basicAuth": {"secretName": "users"}, "requestHeaders": {"remove": ["x-a"]}}));
-    let translation = engine([Change::Put(object(users)), basic, Change::Put(object(exempt))]).translation();
-    let files = translation.fleets.values().flat_map(|fleet| fleet.secrets.values());
-    let headers: Vec<_> = files.filter_map(|file| config::read_secret_headers(file.as_slice()).ok()).collect();
-    assert_eq!(headers, [["x-a", "authorization"].map(|name| (name.to_owned(), config::Template::default()))]);
-}
-
-#[test]
 fn the_newest_policies_above_a_size_limit_are_too_large_and_keep_their_targets() {
     let sized = |kilobytes: usize| json!({"rules": vec![json!({"respond": {"statusCode": 200, "body": "a".repeat(4_000)}}); kilobytes / 4]});
     let mut oversized = sized(140);

@@ -112,9 +112,9 @@ stories:
             filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /admin}}}]
     expect:
       actions:
-        "*:80 prefix /": {policies: &both [scalws/default/fleet-blocked, scalws/default/fleet-auth]}
-        "*:80 prefix /.well-known/acme-challenge/a": {policies: [scalws/default/fleet-blocked]}
-        "*:80 prefix /.well-known/acme-challenge/b": {policies: *both}
+        "*:80 prefix /": {policies: &both [scalws/default/fleet-blocked, scalws/default/fleet-auth], authExemptions: null}
+        "*:80 prefix /.well-known/acme-challenge/a": {policies: *both, authExemptions: [[scalws/default/fleet-auth, acmeChallenges]]}
+        "*:80 prefix /.well-known/acme-challenge/b": {policies: *both, authExemptions: null}
 
   the host of global authentication is never delegated or shared:
     fleet: {globalAuth: {url: "https://h.x.io/auth"}, tenancy: {crossNamespacePaths: true}}
@@ -236,7 +236,7 @@ stories:
             retry: {attempts: 4294967296}
             filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: web, port: 80}}}, {type: CORS, cors: {}}]
     expect:
-      actions: {"*:80 prefix /": {policies: ["a/r/HTTPRoute:0.1", scalws/default/fleet-auth, "a/r/HTTPRoute:0.0..."]}}
+      actions: {"*:80 prefix /": {policies: ["a/r/HTTPRoute:0.1", scalws/default/fleet-auth, "a/r/HTTPRoute:0.0..."], authExemptions: null}}
 
   with crossNamespacePaths a listener of another namespace gets a free port of a host, but none below a wildcard of its owner:
     fleet: {tenancy: {crossNamespacePaths: true}}

@@ -33,7 +33,7 @@ stories:
     fleet: {globalAuth: {url: "https://sso.x.io/check"}, defaultAllowSourceRanges: [10.0.0.0/8]}
     ingresses: [{name: demo/a, annotations: {satisfy: any, auth-url: "http://$host/yes"}, rules: [h.x.io /a Prefix web:80]}]
     expect:
-      actions: {h.x.io prefix /a: {policies: [demo/a/access, scalws/default/fleet-auth]}}
+      actions: {h.x.io prefix /a: {policies: [demo/a/access, scalws/default/fleet-auth], authExemptions: null}}
       resources:
         policy/demo/a/access: {satisfy: any, allow: [10.0.0.0/8], external: {pool: null}}
         policy/scalws/default/fleet-auth: {external: {pool: scalws/sso.x.io/443/dns-tls-fleet}}
@@ -41,14 +41,14 @@ stories:
   a permitted namespace opts out:
     fleet: {globalAuth: {url: "http://sso.x.io/"}, tenancy: {globalAuthOptOut: [demo]}}
     ingresses: [{name: demo/a, annotations: {enable-global-auth: false}, rules: [h.x.io /a Prefix web:80]}]
-    expect: {actions: {h.x.io prefix /a: {policies: null}}}
+    expect: {actions: {h.x.io prefix /a: &optedOut {policies: [scalws/default/fleet-auth], authExemptions: [[scalws/default/fleet-auth, all]]}}}
   passthrough is no way around the authentication of the fleet:
     fleet: {globalAuth: {url: "http://sso.x.io/"}}
     ingresses: [{name: demo/a, annotations: {ssl-passthrough: true}, rules: [h.x.io / Prefix web:80]}]
     expect:
       resources: {host/tcp/443/h.x.io: {tls: {passthrough: null}}}
       findings: ["Ingress/demo/a Warning Rejected ... enable-global-auth"]
-  only what lies below an exempt path is exempt, and lists hold there too:
+  only what lies below an exempt path is exempt:
     fleet: {globalAuth: {url: "http://sso.x.io/"}, noAuthPaths: [/open], ingress: {noRedirectPaths: [/open/]}}
     ingresses:
     - name: demo/a
@@ -58,12 +58,11 @@ stories:
     - {name: demo/either, annotations: {use-regex: true}, rules: [e.x.io /open/|/admin ImplementationSpecific web:80]}
     expect:
       actions:
-        h.x.io prefix /open: &exempt {policies: [demo/a/no-auth], toHttps: null}
+        h.x.io prefix /open: &exempt {policies: [demo/a/access, scalws/default/fleet-auth], authExemptions: [[demo/a/access, all], [scalws/default/fleet-auth, all]], toHttps: null}
         h.x.io exact /open/x: *exempt
-        h.x.io prefix /opener: {policies: [demo/a/access, scalws/default/fleet-auth], toHttps: {}}
-        r.x.io ...: &asked {policies: [scalws/default/fleet-auth]}
+        h.x.io prefix /opener: {policies: [demo/a/access, scalws/default/fleet-auth], authExemptions: null, toHttps: {}}
+        r.x.io ...: &asked {policies: [scalws/default/fleet-auth], authExemptions: null}
         e.x.io ...: *asked
-      resources: {policy/demo/a/no-auth: {allow: [10.0.0.0/8], external: null}}
       findings: [Ingress/demo/a Note RedirectedToHttps ... trustedProxies]
   in regex mode an exempt path would match longer names too:
     fleet: {globalAuth: {url: "http://sso.x.io/"}, noAuthPaths: [/open]}
@@ -71,7 +70,7 @@ stories:
     - {name: demo/a, rules: [h.x.io /open Prefix web:80, h.x.io /open/x Prefix web:80]}
     - {name: demo/b, annotations: {use-regex: true}, rules: [h.x.io /b.* ImplementationSpecific web:80]}
     expect:
-      resources: {fragment/Ingress/demo/a/h.x.io: {actions: [*asked, {policies: null}]}}
+      resources: {fragment/Ingress/demo/a/h.x.io: {actions: [*asked, *optedOut]}}
       findings: [Ingress/demo/a Note RegexMode]
   in a permitted namespace, only an own authentication service replaces that of the fleet:
     fleet: {globalAuth: {url: "http://sso.x.io/"}, tenancy: {globalAuthOptOut: [demo]}}
@@ -80,8 +79,8 @@ stories:
     - {name: demo/b, annotations: {auth-url: "http://auth.x.io/"}, rules: [h.x.io /b Prefix web:80]}
     expect:
       actions:
-        h.x.io prefix /a: {policies: [scalws/default/fleet-auth]}
-        h.x.io prefix /b: {policies: [demo/b/access]}
+        h.x.io prefix /a: {policies: [scalws/default/fleet-auth], authExemptions: null}
+        h.x.io prefix /b: {policies: [demo/b/access, scalws/default/fleet-auth], authExemptions: [[scalws/default/fleet-auth, all]]}
   without satisfy any or without credentials, the allow list of the fleet stays a policy of its own:
     fleet: {defaultAllowSourceRanges: [10.0.0.0/8]}
     ingresses:

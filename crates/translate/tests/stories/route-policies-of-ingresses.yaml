@@ -6,7 +6,7 @@ configMaps:
   a/private: {jwks.json: '{"keys": [{"kty": "EC", "d": "x"}]}'}
   a/headers: {x-a: map, x-b: map}
 stories:
-  each issuer has its keys, and a limit by claim counts by address on paths without authentication:
+  each issuer has its keys:
     gatewayApi:
       RoutePolicy/a/p:
         jwt:
@@ -26,7 +26,6 @@ stories:
           jwt: {additionalIssuers: [{issuer: two, keys: {remote: null}}], requiredClaims: [{claim: a.b, values: [c]}], cookie: token}
           limits: {key: {claim: sub}, perRoute: true}
           rules: [{when: [{test: https, not: true}]}]
-        "policy/a/p/RoutePolicy:no-auth": {limits: {key: null, perRoute: true}}
 
   every field reaches the resource, and paths without authentication keep the rest:
     fleet: {tenancy: {allowedResponseHeaders: [X-A, x-b]}}
@@ -54,7 +53,7 @@ stories:
       conditions: []
       actions:
         h.x.io prefix /: {policies: [a/p/RoutePolicy], action: {forward: {options: {bodyBytes: 10}}}}
-        h.x.io prefix /.well-known/acme-challenge: {policies: ["a/p/RoutePolicy:no-auth"]}
+        h.x.io prefix /.well-known/acme-challenge: {policies: [a/p/RoutePolicy], authExemptions: [[a/p/RoutePolicy, acmeChallenges]]}
       resources:
         policy/a/unused...: null
         policy/a/p/RoutePolicy:
@@ -71,7 +70,6 @@ stories:
           rules:
           - {when: [{test: {host: [{exact: old.x.io}]}}, {test: {method: [GET]}, not: true}], status: 302, location: {}}
           - {when: [{test: {header: [user-agent, [{regex: bot}]]}}, {test: {client: [10.1.0.0/16]}}], status: 403}
-        "policy/a/p/RoutePolicy:no-auth": {allow: [10.0.0.0/8], satisfy: null, basic: null, jwt: null, external: null, rules: [{}, {}]}
   policies come after the lists of the fleet and before the annotations, and a rule never precedes global auth:
     fleet: {blockedUserAgents: [bot], globalAuth: {url: "http://sso.x.io/"}, defaultAllowSourceRanges: [10.0.0.0/8]}
     gatewayApi:

@@ -57,10 +57,9 @@ stories:
       RoutePolicy/a/p: {externalAuth: {url: "http://sso.x.io/", responseHeaders: [X-User]}, targetRefs: [*g]}
     expect:
       actions:
-        h.x.io:80 prefix /open/a: {policies: ["a/p/RoutePolicy:no-auth"]}
-        h.x.io:80 prefix /open/b: {policies: [a/p/RoutePolicy]}
-        h.x.io:80 prefix /open/c: {policies: [a/p/RoutePolicy]}
-      users: ['[["x-user",[]]]']
+        h.x.io:80 prefix /open/a: {policies: [a/p/RoutePolicy], authExemptions: [[a/p/RoutePolicy, all]]}
+        h.x.io:80 prefix /open/b: {policies: [a/p/RoutePolicy], authExemptions: null}
+        h.x.io:80 prefix /open/c: {policies: [a/p/RoutePolicy], authExemptions: null}
 
   a policy with the singular targetRef closes its target:
     gatewayApi:

@@ -215,7 +215,15 @@ impl Handler<'_> {
                     result = result.and_then(|_| checks.run(check, &request));
                     break;
                 }
-                Check::Access(at) => self.record_access(&route.policies[at]),
+                Check::Access(at) => {
+                    let name = &route.policies[at];
+                    let Some(body) = configuration.policy(name) else { continue };
+                    if checks.authenticates(at, info) {
+                        self.record_access(name, body);
+                    } else {
+                        self.record_access(name, &body.without_authentication());
+                    }
+                }
                 Check::DenyList(_) | Check::Limits(_) | Check::ClaimLimits(_) | Check::Preflight | Check::Rules(_) => {}
             }
         }
@@ -235,15 +243,15 @@ impl Handler<'_> {
 
     fn stream_policies(&mut self, names: &[PolicyName]) -> Result<(), Outcome> {
         for name in names {
-            self.configuration.policy(name).ok_or(EarlyResponse::PolicyNotLive)?;
-            self.record_access(name);
+            let body = self.configuration.policy(name).ok_or(EarlyResponse::PolicyNotLive)?;
+            self.record_access(name, body);
         }
         Ok(())
     }
 
     /// Records a policy if it can deny the request.
-    fn record_access(&mut self, name: &PolicyName) {
-        let Some(rules) = self.configuration.policy(name).and_then(|body| AccessRules::of(name, body)) else { return };
+    fn record_access(&mut self, name: &PolicyName, body: &PolicyBody) {
+        let Some(rules) = AccessRules::of(name, body) else { return };
         let mut body = rules.body().clone();
         // An annotation and a RoutePolicy store the same subrequest headers in different fields.
         body.external =

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use config::{
-    Action, BODY_BYTES_DEFAULT, Canary, CanaryHeader, CertificateName, ForwardAction, HeaderChanges, PathMatch, Piece,
-    PolicyBody, PoolName, RouteAction, Setting, Share,
+    Action, AuthExemption, BODY_BYTES_DEFAULT, Canary, CanaryHeader, CertificateName, ForwardAction, HeaderChanges,
+    PathMatch, Piece, PoolName, RouteAction, Setting, Share,
 };
 use serde_json::{Value, json};
 use translate::annotations::POLICY;
@@ -92,9 +92,20 @@ impl RuleBuilder<'_> {
         let named = self.input.ingresses.get(ingress).and_then(|one| one.object.metadata.annotations.get(POLICY));
         let names = named.unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty());
         let attached = Vec::from_iter(names.clone().filter_map(|name| self.specs.get(&id(name))));
-        let none = PolicyBody::default();
-        let body = of_kind(ObjectKind::Ingress).find_map(|name| configuration.policy(name)).unwrap_or(&none);
-        let mut spec = policy::access(self.input, ingress, body, &attached)?;
+        let own = of_kind(ObjectKind::Ingress).next();
+        let mut body = own.and_then(|name| configuration.policy(name)).cloned().unwrap_or_default();
+        // `noAuthPaths` do not apply to the policies of a rule.
+        match own.and_then(|name| route.auth_exemption(name)) {
+            None => {}
+            Some(AuthExemption::All) => body = body.without_authentication(),
+            Some(AuthExemption::AcmeChallenges) => {
+                return Err(format!(
+                    "a route cannot exempt ACME challenges from its own authentication; move that path of Ingress \
+                     {ingress} to an Ingress without authentication"
+                ));
+            }
+        }
+        let mut spec = policy::access(self.input, ingress, &body, &attached)?;
         if let Action::Forward(forward) = &route.action {
             let limit = forward.options.body_bytes.unwrap_or(BODY_BYTES_DEFAULT);
             spec["maxBodyBytes"] = json!((limit > 0).then_some(limit));

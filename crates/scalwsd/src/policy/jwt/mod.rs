@@ -38,6 +38,8 @@ pub(super) struct Jwt {
     cookie: Option<String>,
     required_claims: Box<[RequiredClaim]>,
     claim_headers: Box<[(String, HeaderName)]>,
+    /// The headers that carry claims.
+    pub(super) header_names: Box<[HeaderName]>,
 }
 
 #[derive(Debug)]
@@ -58,17 +60,14 @@ impl Jwt {
     pub(super) fn build(jwt: &config::Jwt, pools: &Pools, keys: &Keys, caches: &mut KeyCaches) -> Result<Jwt, Fault> {
         let issuers = jwt.issuers().map(|issuer| Issuer::build(issuer, pools, keys, caches));
         let claim_headers = jwt.claim_headers.iter().map(|(claim, name)| Ok((claim.clone(), changeable_name(name)?)));
+        let claim_headers: Box<[_]> = claim_headers.collect::<Result<_, Fault>>()?;
         Ok(Jwt {
             issuers: issuers.collect::<Result<_, Fault>>()?,
             cookie: jwt.cookie.clone(),
             required_claims: jwt.required_claims.as_slice().into(),
-            claim_headers: claim_headers.collect::<Result<_, Fault>>()?,
+            header_names: claim_headers.iter().map(|(_, name)| name.clone()).collect(),
+            claim_headers,
         })
-    }
-
-    /// Returns the headers that carry claims.
-    pub(super) fn header_names(&self) -> impl Iterator<Item = &HeaderName> {
-        self.claim_headers.iter().map(|(_, name)| name)
     }
 
     /// Returns the headers for the claims of a valid token.

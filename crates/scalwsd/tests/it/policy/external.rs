@@ -196,24 +196,25 @@ async fn the_password_for_a_route_policy_reaches_no_policy_of_another_namespace(
     guarded.set_policy(tenant).await;
     let basic = json!({"basic": {"users": guarded.fixture.write_key(super::ALI)}}).to_string();
     let route_policy = config::PolicyName::ROUTE_POLICY;
-    for (namespace, variant, body, is_visible) in [
-        ("infra", route_policy.to_owned(), basic.as_str(), false),
-        ("infra", format!("{route_policy}:no-auth"), "{}", false),
-        ("t", route_policy.to_owned(), basic.as_str(), true),
+    for (namespace, variant, exemption, is_visible) in [
+        ("infra", route_policy.to_owned(), None, false),
+        ("infra", route_policy.to_owned(), Some(config::AuthExemption::All), false),
+        ("t", route_policy.to_owned(), None, true),
         // The policy of annotations: ingress-nginx sends this password to the global authentication service.
-        ("infra", "access".to_owned(), basic.as_str(), true),
+        ("infra", "access".to_owned(), None, true),
     ] {
-        let of_annotations = !variant.starts_with(route_policy);
         let name = config::PolicyName { namespace: namespace.to_owned(), name: "gateway".to_owned(), variant };
         let id = config::ResourceId { kind: config::Kind::Policy, name: name.to_name() };
-        guarded.fixture.commit([crate::fixture::raw(id, None, body)]).await;
+        guarded.fixture.commit([crate::fixture::raw(id, None, &basic)]).await;
         let mut route = guarded_route();
+        route.auth_exemptions.extend(exemption.map(|exemption| (name.clone(), exemption)));
         route.policies.insert(0, name);
         guarded.routes(vec![("/", route)]).await;
 
         let login = super::login("ali:open sesame");
         let reply = guarded.get(&[&login, "X-Other: 1"]).await;
-        assert_eq!((reply.status, lines(&reply, "x-echo").len()), (200, usize::from(of_annotations)));
+        assert_eq!((reply.status, lines(&reply, "x-echo").len()), (200, 0));
+        assert!(reply.upstream_header("authorization").is_empty());
         let subrequest = guarded.requested.recv().await.unwrap();
         assert_eq!(subrequest.contains("Basic"), is_visible, "{subrequest}");
         assert_eq!(values(&subrequest, "x-other"), ["1"], "only the password is hidden");

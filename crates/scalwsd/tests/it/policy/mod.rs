@@ -3,6 +3,7 @@
 mod access;
 mod basic;
 mod cors;
+mod exemptions;
 mod ext_authz;
 mod external;
 mod headers;

@@ -2,8 +2,8 @@
 
 use config::limits::RETRIES_MAX;
 use config::{
-    Action, Affinity, Balancing, ForwardAction, ForwardOptions, Match, PathMatch, Redirect, Retry, RouteAction,
-    Setting, Share, ShareChanges, Timeouts, Transport,
+    Action, Affinity, AuthExemption, Balancing, ForwardAction, ForwardOptions, Match, PathMatch, Redirect, Retry,
+    RouteAction, Setting, Share, ShareChanges, Timeouts, Transport,
 };
 use gateway_types::SessionPersistence;
 
@@ -17,7 +17,7 @@ use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons, shorten};
 use crate::objects::json_len;
 use crate::references::forward_settings::OwnSettings;
-use crate::references::policy_chain::PolicyChain;
+use crate::references::policy_chain::{PolicyChain, auth_exemption};
 use crate::references::pool::usual_port;
 
 /// The limit for what RoutePolicies add to each match. The budget is charged before they are known, so only this keeps
@@ -138,17 +138,18 @@ impl Builder<'_, '_> {
             has_auth && fleet.is_some_and(|fleet| fleet.tenancy.global_auth_opt_out.contains(namespace));
         let mut actions = Vec::new();
         for one in matches {
-            let is_exempt = !rewrites_path && fleet.is_some_and(|fleet| lies_below(&one.path, &fleet.no_auth_paths));
+            let is_exempt = |prefix: &str| !rewrites_path && lies_below(&one.path, prefix);
+            let exemption = fleet.and_then(|fleet| auth_exemption(&fleet.no_auth_paths, is_exempt));
             let mut chain = PolicyChain {
                 fleet: fleet.map(|fleet| &fleet.policies),
-                skips_global_auth: replaces_auth || is_exempt,
+                global_auth_exemption: if replaces_auth { Some(AuthExemption::All) } else { exemption },
                 ..PolicyChain::default()
             };
             for policy in &bound {
                 if policy.is_inherited {
-                    chain.push_outer(&policy.compiled, is_exempt && !policy.is_own());
+                    chain.push_outer(&policy.compiled, if policy.is_own() { None } else { exemption });
                 } else {
-                    chain.inner.extend(policy.compiled.resource(false));
+                    chain.inner.extend(policy.compiled.resource.as_ref());
                 }
             }
             // Browsers send no credentials with a preflight.
@@ -156,7 +157,8 @@ impl Builder<'_, '_> {
             // The rule's own authorization service may belong to the tenant and responds to the client, so it comes
             // last.
             chain.inner.extend(&auth);
-            let action = RouteAction { policies: chain.finish(&mut self.shared), ..base.clone() };
+            let mut action = base.clone();
+            chain.apply(&mut action, &mut self.shared);
             config::check_route(&one.path, &action).map_err(|why| Problem::unsupported(self.field, why))?;
             actions.push(action);
         }
@@ -252,8 +254,9 @@ impl Builder<'_, '_> {
 
 /// Returns about what `policies` add to an action, as JSON.
 fn policy_bytes(policies: &[BoundPolicy<'_>], route: &RouteAction) -> usize {
-    let resources = policies.iter().filter_map(|policy| policy.compiled.resource(false));
-    let names: usize = resources.map(|resource| json_len(&resource.name)).sum();
+    let resources = policies.iter().filter_map(|policy| policy.compiled.resource.as_ref());
+    // An exemption repeats the name.
+    let names: usize = resources.map(|resource| json_len(&resource.name) * if resource.has_auth { 2 } else { 1 }).sum();
     match &route.action {
         Action::Forward(forward) if !route.sources.is_empty() => {
             names + json_len(&(&route.sources, &forward.options.compression, &forward.options.balancing))
@@ -302,11 +305,8 @@ fn milliseconds(mut text: &str) -> Option<u64> {
     None
 }
 
-/// Returns whether every path that matches is at or below one of `prefixes`.
-fn lies_below(path: &PathMatch, prefixes: &[String]) -> bool {
+/// Returns whether every path that matches is at or below `prefix`.
+fn lies_below(path: &PathMatch, prefix: &str) -> bool {
     let (PathMatch::Exact(path) | PathMatch::Prefix(path)) = path else { return false };
-    let is_below = |prefix: &String| {
-        path.strip_prefix(prefix.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
-    prefixes.iter().any(is_below)
+    path.strip_prefix(prefix.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

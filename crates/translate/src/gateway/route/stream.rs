@@ -1,6 +1,6 @@
 //! A TLSRoute, TCPRoute or UDPRoute becomes one match without conditions, and one action with weighted backends.
 
-use config::{Action, Match, OrderKey, RouteAction, Share};
+use config::{Action, AuthExemption, Match, OrderKey, RouteAction, Share};
 use gateway_types::StreamRule;
 
 use super::backend::{Backends, Traffic};
@@ -41,12 +41,12 @@ pub(super) fn build(
     // The route is rejected unless its namespace may opt out of `globalAuth`.
     let chain = PolicyChain {
         fleet: context.fleet.map(|fleet| &fleet.policies),
-        skips_global_auth: true,
+        global_auth_exemption: Some(AuthExemption::All),
         is_stream: true,
-        outer: attached.iter().flatten().filter_map(|policy| policy.compiled.resource(false)).collect(),
+        outer: attached.iter().flatten().filter_map(|policy| policy.compiled.resource.as_ref()).collect(),
         ..PolicyChain::default()
     };
-    action.policies = chain.finish(&mut shared);
+    action.policies = chain.names(&mut shared);
     // The PROXY protocol is not sent with datagrams.
     if traffic != Traffic::Udp {
         OwnSettings::default().apply(attached.iter().flatten().map(BoundPolicy::forwarding), &mut action);

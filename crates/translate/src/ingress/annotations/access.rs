@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use config::{ClientVerify, Cors, Domain, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template, UrlTemplate};
+use config::{
+    AuthExemption, ClientVerify, Cors, Domain, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template,
+    UrlTemplate,
+};
 
 use super::grammar::Networks;
 use super::reader::Reader;
@@ -121,7 +124,7 @@ impl Access {
             fleet: Some(fleet),
             replaces_deny_list: self.deny.is_some(),
             replaces_allow_list: self.allow.is_some() || self.address_suffices(),
-            skips_global_auth: !self.global_auth,
+            global_auth_exemption: if self.global_auth { None } else { Some(AuthExemption::All) },
             ..PolicyChain::default()
         }
     }

@@ -10,6 +10,7 @@ use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
 use crate::model::{Finding, reasons};
 use crate::objects::json_len;
+use crate::references::policy_chain::auth_exemption;
 
 /// The size limit of all actions of an Ingress. Annotations are copied into every route, so a small object could
 /// otherwise produce a huge configuration.
@@ -73,9 +74,9 @@ impl Builder<'_> {
             port: rules.https_port,
             trim_slash: !routing.preserve_trailing_slash,
         });
-        let exempt = below(&rules.settings.no_auth_paths);
+        let exemption = auth_exemption(&rules.settings.no_auth_paths, |path| lies_below(route, host, path));
         let of_fleet = self.parsed.annotations.access.fleet_chain(&rules.policies);
-        base.policies = self.resolved.chain(of_fleet, exempt).finish(&mut self.shared);
+        self.resolved.chain(of_fleet, exemption).apply(&mut base, &mut self.shared);
         base.response_headers = changes(&self.resolved.response_headers);
         base.recording = routing.recording.clone();
         base

@@ -139,9 +139,9 @@ impl Builder<'_> {
             ..pool::PoolOptions::default()
         };
         let pool = pool::of_service(&mut self.shared, &target.service, &target.info, target.port, &options);
-        let mut chain = self.resolved.chain(annotations.access.fleet_chain(&self.rules?.policies), false);
+        let mut chain = self.resolved.chain(annotations.access.fleet_chain(&self.rules?.policies), None);
         chain.is_stream = true;
-        let policies = chain.finish(&mut self.shared);
+        let policies = chain.names(&mut self.shared);
         Some(HostTls::Passthrough { pool, policies })
     }
 

@@ -102,7 +102,8 @@ impl Proxy {
         let is_delegated = is_named && host.options == translate::GATEWAY_LISTENER;
         let has_certificate = match &host.tls {
             Some(HostTls::Passthrough { pool, policies }) => {
-                let outcome = self.deny(table, policies).unwrap_or_else(|| Outcome::Forwarded(pool.namespace.clone()));
+                let outcome =
+                    self.deny(table, policies, |_| false).unwrap_or_else(|| Outcome::Forwarded(pool.namespace.clone()));
                 return Response { outcome, owner, is_delegated, route: None };
             }
             Some(HostTls::Stream { terminate }) => {
@@ -127,7 +128,10 @@ impl Proxy {
             None => Outcome::Status(404),
             Some(None) => Outcome::Status(503),
             Some(Some(route)) if !request.tls && (route.tls_only || route.to_https.is_some()) => Outcome::Denied,
-            Some(Some(route)) => self.deny(table, &route.policies).unwrap_or_else(|| act(route)),
+            Some(Some(route)) => {
+                let is_exempt = |name: &_| route.auth_exemption(name).is_some_and(|it| it.covers("GET", request.path));
+                self.deny(table, &route.policies, is_exempt).unwrap_or_else(|| act(route))
+            }
         };
         Response { outcome, owner, is_delegated, route: found.map(|(route, _)| route) }
     }
@@ -148,7 +152,7 @@ impl Proxy {
             return (Outcome::Status(404), None);
         };
         let route = routes.actions.as_ref().map(|actions| &actions[0]);
-        let outcome = route.map(|route| self.deny(table, &route.policies).unwrap_or_else(|| act(route)));
+        let outcome = route.map(|route| self.deny(table, &route.policies, |_| false).unwrap_or_else(|| act(route)));
         (outcome.unwrap_or(Outcome::Status(503)), Some((routes.source.clone(), false)))
     }
 
@@ -159,9 +163,15 @@ impl Proxy {
         (!table.name().domain.is_any() && host.owner != INTRUDER).then_some(table)
     }
 
-    fn deny(&self, table: &MatchedHost<'_, Routes, HostBody>, names: &[PolicyName]) -> Option<Outcome> {
+    fn deny(
+        &self,
+        table: &MatchedHost<'_, Routes, HostBody>,
+        names: &[PolicyName],
+        is_exempt: impl Fn(&PolicyName) -> bool,
+    ) -> Option<Outcome> {
         names.iter().find_map(|name| {
             let Some(policy) = self.policies.get(name) else { return Some(Outcome::Status(503)) };
+            let policy = if is_exempt(name) { &policy.without_authentication() } else { policy };
             let authenticated = policy.external.as_ref().is_none_or(|external| {
                 let other = external.host.as_ref().map(|name| self.claimed_host(name));
                 let table = other.as_ref().map_or(Some(table), Option::as_ref);
@@ -185,7 +195,10 @@ impl Proxy {
             if !is_live {
                 return None;
             }
-            let rules = route.policies.iter().filter_map(|name| AccessRules::of(name, self.policies.get(name)?));
+            let rules = route.policies.iter().filter_map(|name| match route.auth_exemption(name) {
+                Some(_) => AccessRules::of(name, &self.policies[name].without_authentication()),
+                None => AccessRules::of(name, &self.policies[name]),
+            });
             Some(Access {
                 to_https: route.to_https.is_some(),
                 tls_only: route.tls_only,

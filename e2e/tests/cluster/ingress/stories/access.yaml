@@ -127,6 +127,8 @@
     a: {at: h.test/ + h.test/.well-known/acme-challenge/t + h.test/.well-known/acme-challenge-app, tls: true, auth-type: basic, auth-secret: users}
   requests: |
     /.well-known/acme-challenge/t => a
+    /.well-known/acme-challenge/t | POST => 401
+    /.well-known/acme-challenge/t/admin /.well-known/acme-challenge/t?admin => 401
     /.well-known/acme-challenge-app /.well-known/acme-challenge/t/../../../x => 308
     https://h.test/.well-known/acme-challenge-app https://h.test/.well-known/acme-challenge/other => 401
   then:
