@@ -108,13 +108,6 @@ impl Rules {
                 }
             }
         }
-        // Django and Flask convert the method to upper case, so `delete` would evade a rule for `DELETE`.
-        let tests_method = |condition: &Condition| matches!(condition.test, Test::Method(_));
-        if info.method.bytes().any(|byte| byte.is_ascii_lowercase())
-            && self.0.iter().any(|rule| rule.conditions.iter().any(tests_method))
-        {
-            return Err(MatchError::Ambiguous);
-        }
         Ok(None)
     }
 }

@@ -10,6 +10,8 @@ use crate::MatchError;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum EarlyResponse {
+    #[error("the method has a lowercase letter")]
+    LowercaseMethod,
     #[error("the proxy responds to health checks on unclaimed hosts")]
     HealthCheck,
     #[error("the SNI selects another Gateway listener")]
@@ -46,7 +48,7 @@ pub enum EarlyResponse {
     Preflight,
     #[error("rules[{}] of the policy {} matched", .0.index, .0.policy)]
     Rule(Box<RuleResponse>),
-    #[error("the path or method is ambiguous and could bypass a rule")]
+    #[error("the path is ambiguous and could bypass a rule")]
     AmbiguousRule,
     #[error("the path has too many interpretations to authorize")]
     TooManyInterpretations,
@@ -80,7 +82,8 @@ impl EarlyResponse {
             EarlyResponse::Preflight => StatusCode::NO_CONTENT,
             EarlyResponse::ToHttps { status, .. } => configured(*status),
             EarlyResponse::Rule(response) => configured(response.status),
-            EarlyResponse::InvalidPath(_)
+            EarlyResponse::LowercaseMethod
+            | EarlyResponse::InvalidPath(_)
             | EarlyResponse::AmbiguousRoute
             | EarlyResponse::AmbiguousRule
             | EarlyResponse::TooManyInterpretations
@@ -103,7 +106,9 @@ impl EarlyResponse {
             EarlyResponse::Preflight => Reason::Preflight,
             EarlyResponse::ToHttps { .. } => Reason::Redirect,
             EarlyResponse::Rule(_) | EarlyResponse::AmbiguousRule => Reason::Rule,
-            EarlyResponse::InvalidPath(_) | EarlyResponse::AmbiguousRoute => Reason::BadRequest,
+            EarlyResponse::LowercaseMethod | EarlyResponse::InvalidPath(_) | EarlyResponse::AmbiguousRoute => {
+                Reason::BadRequest
+            }
             EarlyResponse::TooManyInterpretations | EarlyResponse::TooLargeToAuthorize(_) => Reason::External,
             EarlyResponse::OverBudget(_) => Reason::RegexBudget,
             EarlyResponse::TlsOnly => Reason::TlsOnly,

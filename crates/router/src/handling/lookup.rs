@@ -97,6 +97,11 @@ pub fn find_route<'t, F, H: HostSettings, E: Environment<F, H>>(
     request: &IncomingRequest<'_, 't, F, H>,
     environment: &mut E,
 ) -> Result<MatchedRoute<'t, F, H>, E::Response> {
+    // Django and Flask convert the method to upper case, so `delete` would evade a match, a rule or an authorization
+    // service for `DELETE`. nginx rejects such methods too.
+    if request.method.bytes().any(|byte| byte.is_ascii_lowercase()) {
+        return Err(EarlyResponse::LowercaseMethod.into());
+    }
     if request.is_health_check() {
         return Err(EarlyResponse::HealthCheck.into());
     }

@@ -174,7 +174,7 @@ impl Unrouted {
                 misdirected(record, version)
             }
             Unrouted::Early(early) => {
-                if matches!(early, EarlyResponse::InvalidPath(_) | EarlyResponse::AmbiguousRoute) {
+                if early.reason() == Reason::BadRequest {
                     record.telemetry().metrics.rejected.inc();
                 }
                 denied(record, early.into())

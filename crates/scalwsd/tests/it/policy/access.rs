@@ -131,3 +131,11 @@ async fn an_ambiguous_path_is_served_unless_it_bypasses_a_check() {
         assert_eq!(guarded.fetch(client, &format!("GET {path}"), &[]).await.echo()["target"], path);
     }
 }
+
+#[tokio::test]
+async fn a_method_that_a_backend_could_convert_to_upper_case_reaches_no_route() {
+    let guarded = Guarded::new().await;
+    for (method, status) in [("delete", 400), ("DELETe", 400), ("DELETE", 200), ("VERSION-CONTROL", 200)] {
+        assert_eq!(guarded.fetch(1, &format!("{method} /"), &[]).await.status, status, "{method}");
+    }
+}
