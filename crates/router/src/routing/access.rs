@@ -86,6 +86,8 @@ pub(crate) enum Overlap {
     Alias,
     /// The other route is a regex that needs a trailing slash, such as `/api/.*` for `/api`.
     Parent,
+    /// The other route has the same path, but only one of the two is for gRPC.
+    ContentType,
 }
 
 /// What a route requires of a request.
@@ -113,9 +115,10 @@ impl Access {
             (_, Destination::Redirect) => {
                 overlap != Overlap::Interpretation && other.is_some_and(|other| self.admits_only_clients_of(other))
             }
-            // A frontend may have the page `/products` while an API serves `/products/.*`.
+            // A frontend may have the page `/products` while an API serves `/products/.*`, or gRPC.
             (Destination::Services(ours), Destination::Services(theirs)) => {
-                overlap == Overlap::Parent && !ours.iter().any(|one| theirs.contains(one))
+                matches!(overlap, Overlap::Parent | Overlap::ContentType)
+                    && !ours.iter().any(|one| theirs.contains(one))
             }
             _ => false,
         };

@@ -35,7 +35,7 @@ pub enum MatchError {
     ///
     /// It also concerns a request whose content type would take it past a protected route of the other kind, gRPC or
     /// HTTP.
-    #[error("the path is ambiguous and could bypass the access control of a route")]
+    #[error("the path or content type is ambiguous and could bypass the access control of a route")]
     Ambiguous,
     /// It is unknown whether a regex matches.
     #[error(transparent)]
@@ -49,8 +49,8 @@ struct Candidate<'t, F> {
     /// Whether the entry is for gRPC and the request is not, or the reverse.
     is_other_kind: bool,
     entry: &'t Entry<F>,
-    /// A match with a longer path that lost only because the client chose gRPC or did not.
-    passed_over: Option<&'t Entry<F>>,
+    /// A match that lost only because the client chose gRPC or did not.
+    passed_over: Option<(&'t Entry<F>, Overlap)>,
 }
 
 impl<F> Clone for Candidate<'_, F> {
@@ -90,7 +90,7 @@ impl<F> Candidate<'_, F> {
         } else if other.fragment.is_grpc() == ours.fragment.is_grpc() {
             other.order(ours).is_lt()
         } else {
-            may_be_longer(other, ours)
+            compare_lengths(other, ours).is_gt()
         }
     }
 }
@@ -127,7 +127,9 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         query: Option<&str>,
         budget: &MatchBudget,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
-        self.select(&Request::new(method, path, headers, query, budget), |_, _, _| false)
+        self.select(&Request::new(method, path, headers, query, budget), |_, _, overlap| {
+            overlap == Overlap::ContentType
+        })
     }
 
     /// Like [`MatchedHost::route`], but serves an ambiguous path if doing so bypasses nothing.
@@ -186,8 +188,8 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         may_replace: impl Fn(&Entry<F>, &Entry<F>, Overlap) -> bool,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
         let first = |request: &Request<'_>| match self.first(request, |_, _| true) {
-            Some(Candidate { entry, passed_over: Some(other), .. })
-                if !may_replace(entry, other, Overlap::Interpretation) =>
+            Some(Candidate { entry, passed_over: Some((other, overlap)), .. })
+                if !may_replace(entry, other, overlap) =>
             {
                 Err(MatchError::Ambiguous)
             }
@@ -352,12 +354,23 @@ fn search<'t, F>(
     let Some(entry) = first(is_grpc) else {
         return Some(Candidate { at, is_other_kind: true, entry: other?, passed_over: None });
     };
-    let passed_over = other.filter(|other| may_be_longer(other, entry));
+
+    let passed_over = other.and_then(|other| {
+        if compare_lengths(other, entry).is_gt() || request.repeats_content_type() {
+            return Some((other, Overlap::Interpretation));
+        }
+        // Equal paths are compared within a namespace, so that another can neither block nor hide one of them.
+        let is_sibling =
+            |other: &Entry<F>| other.fragment.is_grpc() != is_grpc && other.namespace() == entry.namespace();
+        let sibling =
+            if is_sibling(other) { other } else { index.first(request, |it| is_sibling(it) && is_eligible(it))? };
+        compare_lengths(sibling, entry).is_ge().then_some((sibling, Overlap::ContentType))
+    });
     Some(Candidate { at, is_other_kind: false, entry, passed_over })
 }
 
-/// Returns whether the path of `one` may be longer than that of `other`. A regex may be as wide as `/` or as narrow as
-/// any path.
-fn may_be_longer<F>(one: &Entry<F>, other: &Entry<F>) -> bool {
-    one.rule().indexed_path().map_or(usize::MAX, str::len) > other.rule().indexed_path().map_or(1, str::len)
+/// Compares the longest path that `one` may stand for with the shortest of `other`. A regex may be as wide as `/` or as
+/// narrow as any path.
+fn compare_lengths<F>(one: &Entry<F>, other: &Entry<F>) -> Ordering {
+    one.rule().indexed_path().map_or(usize::MAX, str::len).cmp(&other.rule().indexed_path().map_or(1, str::len))
 }

@@ -87,6 +87,11 @@ impl<'r> Request<'r> {
         self.method == "POST" && self.headers.get_all(CONTENT_TYPE).iter().any(is_grpc)
     }
 
+    /// Returns whether the request has several content types, of which a backend may read any.
+    pub(crate) fn repeats_content_type(&self) -> bool {
+        self.headers.get_all(CONTENT_TYPE).iter().nth(1).is_some()
+    }
+
     /// Returns the normalized path.
     pub(crate) fn path(&self) -> &'r str {
         self.path

@@ -416,26 +416,58 @@ fn an_exclusive_hostname_falls_through_only_to_its_namespace() {
     }
 }
 
+fn route_of_kind(namespace: &str, name: &'static str, grpc: bool, prefix: &str) -> Change<&'static str, ()> {
+    let key = OrderKey { rank: vec![prefix.len() as u32], created: 0, tie: (namespace.into(), name.into(), 0) };
+    let path = PathMatch::Prefix(prefix.to_owned());
+    let matches = vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }];
+    let source = ObjectRef { kind: "Route".into(), namespace: namespace.into(), name: name.into() };
+    let listeners = vec![ListenerName::tcp(80)];
+    let claims =
+        Claims { listeners, host: Domain::any(), hostname: None, exclusive: false, trusted: Vec::new(), grpc, matches };
+    let id = FragmentName { source, domain: Domain::any(), variant: String::new() };
+    Change::Fragment(Fragment::new(id, claims, name))
+}
+
+#[test]
+fn the_content_type_does_not_choose_the_weaker_of_two_routes_to_one_service() {
+    // The route of the other namespace ranks first among its kind, and must not hide the protected one.
+    for (is_grpc_protected, has_neighbor) in [(true, false), (true, true), (false, false), (false, true)] {
+        let mut routes = vec![
+            route_of_kind("own", "protected", is_grpc_protected, "/a"),
+            route_of_kind("own", "open", !is_grpc_protected, "/a"),
+            route_of_kind("own", "exception", !is_grpc_protected, "/a/public"),
+        ];
+        if has_neighbor {
+            routes.push(route_of_kind("neighbor", "neighbor", is_grpc_protected, "/a"));
+        }
+        let router = Router::default().update(routes);
+        let host = router.find_host(ListenerName::tcp(80), "a.x.io").expect("the host");
+        let route = |path, types: &[&str], protected: Option<Access>| {
+            let headers = types.iter().map(|value| (http::header::CONTENT_TYPE, value.parse().unwrap())).collect();
+            let open = Access { destination: router::Destination::Services([1; 4]), ..Access::default() };
+            let access = |of: &Fragment<&str>, _| {
+                if *of.payload() == "protected" { protected.clone() } else { Some(open.clone()) }
+            };
+            let found = host.route_by_access("POST", path, &headers, None, &Default::default(), access);
+            found.map_or("400", |found| *found.expect("a route").fragment.payload())
+        };
+        let access = |service, tls_only| {
+            Some(Access { tls_only, destination: router::Destination::Services([service; 4]), ..Access::default() })
+        };
+
+        let weaker = if is_grpc_protected { "application/grpcx" } else { "application/grpc+json" };
+        assert_eq!(route("/a/b", &[weaker], access(1, true)), "400");
+        assert_eq!(route("/a/b", &[weaker], None), "400", "breaking the protected route opens nothing");
+        assert_eq!(route("/a/b", &[weaker], access(1, false)), "open", "both have the same checks");
+        assert_eq!(route("/a/b", &[weaker], access(2, true)), "open", "the Services differ");
+        assert_eq!(route("/a/public", &[weaker], access(1, true)), "exception");
+        assert_eq!(route("/a/public", &["application/json", weaker], access(1, true)), "400");
+    }
+}
+
 #[test]
 fn a_request_tries_its_own_kind_first_unless_that_bypasses_a_longer_path() {
-    let fragment = |name: &'static str, grpc: bool, prefix: &str| {
-        let key = OrderKey { rank: vec![prefix.len() as u32], created: 0, tie: ("own".into(), name.into(), 0) };
-        let path = PathMatch::Prefix(prefix.to_owned());
-        let matches = vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }];
-        let source = ObjectRef { kind: "Route".into(), namespace: "own".into(), name: name.into() };
-        let listeners = vec![ListenerName::tcp(80)];
-        let claims = Claims {
-            listeners,
-            host: Domain::any(),
-            hostname: None,
-            exclusive: false,
-            trusted: Vec::new(),
-            grpc,
-            matches,
-        };
-        let id = FragmentName { source, domain: Domain::any(), variant: String::new() };
-        Change::<_, ()>::Fragment(Fragment::new(id, claims, name))
-    };
+    let fragment = |name, grpc, prefix| route_of_kind("own", name, grpc, prefix);
     let router = Router::default().update([
         fragment("grpc", true, "/a"),
         fragment("grpc-long", true, "/a/b/c"),
