@@ -107,7 +107,7 @@ impl<'a> Resolver<'a> {
         self.of("mirror-target", &upstream.mirror, |resolver, mirror| resolver.mirror(&mirror.server));
         for key in &access.policies {
             let level = if access.policies_of_fleet.contains(key) { Level::Fleet } else { Level::Route };
-            match self.route_policy(key) {
+            match self.route_policy(key, level) {
                 Ok(policy) => self.found.route_policies.push((level, policy)),
                 Err(why) if required_policies::all(&self.settings.tenancy).any(|required| required == *key) => {
                     let why = if self.view.route_policy(key).is_none() { required_policies::missing(key) } else { why };
@@ -185,14 +185,16 @@ impl<'a> Resolver<'a> {
         ))
     }
 
-    fn route_policy(&mut self, key: &NamespacedName) -> Result<Arc<Compiled>, String> {
+    fn route_policy(&mut self, key: &NamespacedName, level: Level) -> Result<Arc<Compiled>, String> {
         let view = self.view;
         let policy = view.route_policy(key).ok_or_else(|| format!("RoutePolicy {key} {MISSING}"))?;
         let policy = policy.bind(&self.parsed.key.namespace, &self.settings.tenancy)?;
-        policy
-            .response_header_names
-            .iter()
-            .try_for_each(|name| self.check_response_header(name, "RoutePolicy", key))?;
+        // The list of allowed headers restricts tenants, not the owner of the fleet.
+        if level != Level::Fleet {
+            for name in &policy.response_header_names {
+                self.check_response_header(name, "RoutePolicy", key)?;
+            }
+        }
         if self.parsed.annotations.routing.passthrough && policy.requires_http() {
             return Err(format!(
                 "the authentication and rules of RoutePolicy {key} cannot be enforced on passthrough connections; \
@@ -305,8 +307,10 @@ impl<'a> Resolver<'a> {
         let pool = external.server.as_ref().map(|server| self.subrequest_pool(server, shared)).transpose()?;
         let mut auth = ExternalAuth { pool, ..external.auth.clone() };
         let mut headers = self.of("auth-proxy-set-headers", &external.headers, Self::auth_headers).unwrap_or_default();
+        // The headers of a required policy are for its own service, and may be credentials of the fleet's owner.
+        let named = self.found.route_policies.iter().filter(|(level, _)| *level != Level::Fleet);
         // The first policy takes precedence, as it does for the headers of the backend request.
-        for (name, value) in self.found.route_policies.iter().rev().flat_map(|(_, it)| &it.auth_request_headers) {
+        for (name, value) in named.rev().flat_map(|(_, it)| &it.auth_request_headers) {
             headers.retain(|(other, _)| other != name);
             headers.push((name.clone(), value.clone()));
         }

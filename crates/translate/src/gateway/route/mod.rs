@@ -131,8 +131,10 @@ impl Route {
 
     fn required_on(&self, tenancy: &Tenancy, site: &Site) -> Vec<NamespacedName> {
         let mut policies = Vec::from_iter(required_policies::of_gateway(tenancy, &site.listener.gateway));
-        if !tenancy.required_policies.is_empty() && site.mode.has_hostname() {
-            let has_backends = self.spec().is_some_and(|spec| !spec.service_references().is_empty());
+        if !tenancy.required_policies.is_empty() {
+            // A TCP or UDP route serves no domain in particular, so it gets only the policies for `*`.
+            let has_backends =
+                site.mode.has_hostname() && self.spec().is_some_and(|spec| !spec.service_references().is_empty());
             let hosts = site.hostnames.iter().map(|(host, _)| host);
             policies.extend(hosts.flat_map(|host| required_policies::of_host(tenancy, host, has_backends)));
         }
