@@ -27,7 +27,7 @@ pub enum MemberSource {
     Set(MemberSetName),
     /// A DNS name (ExternalName). `scalwsd` filters the resolved addresses through its deny list.
     Dns {
-        /// The name.
+        /// The name. With a trailing dot, it is resolved without search domains.
         host: String,
         /// The port.
         port: u16,

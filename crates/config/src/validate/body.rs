@@ -210,7 +210,7 @@ fn check_timeouts(timeouts: &Timeouts) -> Result<(), String> {
 
 fn check_pool(body: &PoolBody) -> Result<(), String> {
     if let MemberSource::Dns { host, port: number } = &body.members {
-        server_name(host).map_err(|why| format!("members.dns.host: {why}"))?;
+        server_name(host.strip_suffix('.').unwrap_or(host)).map_err(|why| format!("members.dns.host: {why}"))?;
         port("members.dns.port", *number)?;
     }
     if let Some(tls) = &body.tls {

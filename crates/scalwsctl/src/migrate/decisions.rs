@@ -111,6 +111,8 @@ pub(super) fn allow_external_names(inventory: &Inventory, nginx: &Nginx, plan: &
 pub(super) fn allow_login_services(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
     let ingresses = nginx.ingresses(inventory).selected;
     let own_hosts: BTreeSet<&str> = ingresses.iter().flat_map(NginxIngress::hosts).collect();
+    qualify_global_auth(inventory, &own_hosts, plan);
+
     let mut targets = BTreeSet::new();
     let mut affects = Vec::new();
     for ingress in &ingresses {
@@ -134,13 +136,7 @@ pub(super) fn allow_login_services(inventory: &Inventory, nginx: &Nginx, plan: &
 fn login_service(inventory: &Inventory, own_hosts: &BTreeSet<&str>, ingress: &NginxIngress) -> Option<String> {
     let url = ingress.value("auth-url");
     let host = translate::annotations::url_host(url)?;
-    // `NAME.NAMESPACE` looks like a public domain, but nobody sends credentials to one without TLS.
-    let is_plain = url.starts_with("http://") && !is_private_name(&host) && !own_hosts.contains(&*host);
-    if let Some(ServiceHost { service, is_cluster_name }) = ServiceHost::parse(&host)
-        && (is_cluster_name
-            || is_plain
-            || inventory.get(&ObjectId::new(ObjectKind::Service, service.clone())).is_some())
-    {
+    if let Some(service) = service_of(inventory, own_hosts, url) {
         return (service.namespace != ingress.key().namespace).then(|| service.to_string());
     }
     let is_private = match host.parse() {
@@ -148,6 +144,30 @@ fn login_service(inventory: &Inventory, own_hosts: &BTreeSet<&str>, ingress: &Ng
         Err(_) => is_private_name(&host) || own_hosts.contains(&*host),
     };
     is_private.then_some(host)
+}
+
+/// Returns the Service that nginx reaches at a URL, if its host is not a public name.
+fn service_of(inventory: &Inventory, own_hosts: &BTreeSet<&str>, url: &str) -> Option<NamespacedName> {
+    let host = translate::annotations::url_host(url)?;
+    let ServiceHost { service, is_cluster_name } = ServiceHost::parse(&host)?;
+    // `NAME.NAMESPACE` looks like a public domain, but nobody sends credentials to one without TLS.
+    let is_plain = url.starts_with("http://") && !is_private_name(&host) && !own_hosts.contains(&*host);
+    let exists = inventory.get(&ObjectId::new(ObjectKind::Service, service.clone())).is_some();
+    (is_cluster_name || is_plain || exists).then_some(service)
+}
+
+/// Adds `.svc` to a `globalAuth.url` that names a Service as `NAME.NAMESPACE`, which would be a public name. An
+/// `auth-url` needs no change, because its Service is listed in `subrequestTargets`.
+fn qualify_global_auth(inventory: &Inventory, own_hosts: &BTreeSet<&str>, plan: &mut Plan) {
+    let Some(Value::String(url)) = plan.values.pointer_mut("/fleet/settings/globalAuth/url") else { return };
+    let Some(service) = service_of(inventory, own_hosts, url) else { return };
+
+    let short = format!("{}.{}", service.name, service.namespace);
+    if translate::annotations::url_host(url).as_ref() == Some(&short)
+        && let Some(start) = url.to_ascii_lowercase().find(&short)
+    {
+        url.insert_str(start + short.len(), ".svc");
+    }
 }
 
 /// Exempts the namespaces whose Ingresses switch the global authentication off or replace it, such as its login page.

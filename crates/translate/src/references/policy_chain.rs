@@ -3,8 +3,9 @@
 use config::{ACME_CHALLENGE_PATH, AuthExemption, ExternalAuth, ObjectRef, PolicyBody, PolicyName, RouteAction};
 
 use super::policy::Policy;
-use super::pool::{self, Server};
+use super::pool::Server;
 use super::route_policy::Compiled;
+use super::subrequest::fleet_pool;
 use crate::model::SharedResources;
 use crate::objects::{ProxySettings, deny_user_agents};
 
@@ -36,7 +37,7 @@ impl FleetPolicies {
         };
         let mut shared = SharedResources::default();
         let external = auth.map(|(server, auth)| {
-            let pool = server.map(|server| pool::of_fleet_server(&mut shared, &origin.namespace, server));
+            let pool = server.map(|server| fleet_pool(&mut shared, &origin.namespace, server, &settings.tenancy));
             ExternalAuth { pool, ..auth.clone() }
         });
         let rules = Vec::from_iter(deny_user_agents(&settings.blocked_user_agents));

@@ -149,16 +149,6 @@ pub(crate) fn of_server(
     resource(name, Vec::new(), PoolBody { members, protocol: UpstreamProtocol::Http1, tls, restriction })
 }
 
-/// Adds the pool for a URL in the settings of a fleet to `shared`. Such a URL is trusted.
-pub(crate) fn of_fleet_server(shared: &mut SharedResources, namespace: &str, server: &Server) -> PoolName {
-    let mut name = server.pool_name(namespace, false);
-    // An Ingress in the fleet's namespace may have the same URL, with a restricted pool.
-    name.variant.push_str("-fleet");
-    let members = MemberSource::Dns { host: server.host.clone(), port: server.port };
-    shared.resource(of_server(&name, server, members, None, false));
-    name
-}
-
 fn resource(name: &PoolName, origin: Vec<ObjectRef>, body: PoolBody) -> Resource {
     Envelope::with_body(ResourceId { kind: Kind::Pool, name: name.to_name() }, origin, None, &Body::Pool(body))
 }

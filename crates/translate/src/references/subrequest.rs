@@ -22,7 +22,7 @@ pub(crate) const SETTING: &str = "spec.settings.tenancy.subrequestTargets";
 pub struct ServiceHost {
     /// The Service that it would name.
     pub service: NamespacedName,
-    /// Whether it cannot be a public name. Otherwise it names the Service only if that exists.
+    /// Whether it cannot be a public name.
     pub is_cluster_name: bool,
 }
 
@@ -39,6 +39,52 @@ impl ServiceHost {
         };
         Some(ServiceHost { service, is_cluster_name })
     }
+}
+
+/// Returns whether the fleet lets every namespace send subrequests to a Service.
+fn is_listed(service: &NamespacedName, tenancy: &Tenancy) -> bool {
+    let entries = &tenancy.subrequest_targets;
+    entries.contains(&service.to_string()) || entries.contains(&format!("{}/*", service.namespace))
+}
+
+/// Returns whether `host` means a Service to namespace `from`, whether or not that Service exists.
+///
+/// `company.dev` is also a public name, which namespace `dev` must not capture by creating a Service `company`.
+fn means_service(host: &str, from: &str, tenancy: &Tenancy) -> bool {
+    let Some(ServiceHost { service, is_cluster_name }) = ServiceHost::parse(host) else { return false };
+    is_cluster_name || *service.namespace == *from || is_listed(&service, tenancy)
+}
+
+/// Returns the name that the proxy resolves for a server, which may be a Service.
+///
+/// The search domains of a pod would find the Services and pods of any namespace before a public name, so a trailing
+/// dot turns them off unless the name needs them.
+fn dns_members(Server { host, port, .. }: &Server, is_service: bool) -> MemberSource {
+    let is_relative = !host.contains('.') || host.rsplit('.').next() == Some("svc");
+    let host = if is_service && host.split('.').count() == 2 {
+        format!("{host}.svc")
+    } else if is_relative || host.parse::<IpAddr>().is_ok() {
+        host.clone()
+    } else {
+        format!("{host}.")
+    };
+    MemberSource::Dns { host, port: *port }
+}
+
+/// Adds the pool for a URL in the settings of a fleet to `shared`. Such a URL needs no permission.
+pub(crate) fn fleet_pool(
+    shared: &mut SharedResources,
+    namespace: &str,
+    server: &Server,
+    tenancy: &Tenancy,
+) -> PoolName {
+    let mut name = server.pool_name(namespace, false);
+    // An Ingress in the fleet's namespace may have the same URL, with a restricted pool.
+    name.variant.push_str("-fleet");
+
+    let is_service = means_service(&server.host, namespace, tenancy);
+    shared.resource(pool::of_server(&name, server, dns_members(server, is_service), None, false));
+    name
 }
 
 /// The server of a tenant's URL, with everything that its permission depends on, except for the fleet.
@@ -86,19 +132,18 @@ impl SubrequestTarget {
         tenancy: &Tenancy,
         unverified: bool,
     ) -> Result<PoolName, String> {
-        let Server { host, port, .. } = &self.server;
+        let host = &self.server.host;
+        let is_service = means_service(host, &self.namespace, tenancy);
         let entries = &tenancy.subrequest_targets;
         let name = self.server.pool_name(&self.namespace, unverified);
-        let mut members = MemberSource::Dns { host: host.clone(), port: *port };
+        let mut members = dns_members(&self.server, is_service);
         let allow: Vec<Network> = entries.iter().filter_map(|entry| entry.parse().ok()).collect();
         let tcp_ports = tenancy.tcp_ports.clone();
         let mut restriction = Some(Restriction { namespace: self.namespace.clone(), allow, tcp_ports });
         if entries.contains(host) {
             restriction = None;
-        } else if let Some(ServiceTarget { name: service, grant, endpoints }) = &self.service {
-            let is_listed =
-                entries.contains(&service.to_string()) || entries.contains(&format!("{}/*", service.namespace));
-            if let (Err(why), false) = (grant, is_listed) {
+        } else if is_service && let Some(ServiceTarget { name: service, grant, endpoints }) = &self.service {
+            if let (Err(why), false) = (grant, is_listed(service, tenancy)) {
                 return Err(format!("{why}, or ask the fleet owner to add {service} to {SETTING}"));
             }
             if let Some((port, has_selector)) = *endpoints {

@@ -14,7 +14,7 @@ stories:
       users: ['[["server",[]],["x-frame-options",["host"]]]']
       resources:
         policy/demo/auth/access: {external: {requestHeaders: null, secretHeaders: "..."}}
-        pool/demo/auth.x.io/8080/dns: {members: {dns: {host: auth.x.io, port: 8080}}, tls: null}
+        pool/demo/auth.x.io/8080/dns: {members: {dns: {host: auth.x.io., port: 8080}}, tls: null}
   a name that is not allowed, a variable that is not known:
     configMaps: {demo/map: {X-Other: $nothing}}
     expect:

@@ -15,7 +15,7 @@ stories:
       RoutePolicy/a/auth: {externalAuth: {url: "http://10.0.0.3/"}}
     ingresses:
     - {name: a/a, annotations: {auth-url: "http://login.sso.svc.cluster.local/"}, rules: [h.x.io /a Prefix web:80]}
-    - {name: a/b, annotations: {auth-url: "http://login.sso/"}, rules: [h.x.io /b Prefix web:80]}
+    - {name: a/b, annotations: {auth-url: "http://login.sso.svc/"}, rules: [h.x.io /b Prefix web:80]}
     - {name: a/c, annotations: {auth-url: "http://missing.sso.svc/"}, rules: [h.x.io /c Prefix web:80]}
     - {name: a/d, annotations: {mirror-target: "http://10.0.0.3:8080/"}, rules: [h.x.io /d Prefix web:80]}
     - {name: a/e, annotations: {scalws.io/policy: keys}, rules: [h.x.io /e Prefix web:80]}
@@ -31,6 +31,27 @@ stories:
       - Ingress/a/d Warning AnnotationIgnored ... add 10.0.0.3 to spec.settings.tenancy.subrequestTargets
       - Ingress/a/e Warning Rejected ... from kind RoutePolicy in namespace a, or ask the fleet owner to add sso/login
       - Ingress/a/f Warning Rejected ... add 10.0.0.3 to spec.settings.tenancy.subrequestTargets
+  no namespace captures a public name, with a Service and a grant or through the search domains:
+    fleet: {globalAuth: {url: "http://login.sso/"}, tenancy: {subrequestTargets: [pod.login.sso]}}
+    gatewayApi:
+      ReferenceGrant/sso/all: {from: [{group: networking.k8s.io, kind: Ingress, namespace: a}], to: [{group: "", kind: Service}]}
+    ingresses:
+    - {name: a/i, annotations: {auth-url: "http://login.sso/", mirror-target: "http://pod.login.sso/"}, rules: [h.x.io / Prefix web:80]}
+    - {name: a/j, annotations: {auth-url: "http://login.sso.svc.x.io/", mirror-target: "http://deleted.a/"}, rules: [j.x.io / Prefix web:80]}
+    expect:
+      resources:
+        pool/a/login.sso.svc.x.io/80/dns: {members: {dns: {host: login.sso.svc.x.io.}}}
+        pool/a/deleted.a/80/dns: {members: {dns: {host: deleted.a.svc}}}
+        pool/a/login.sso/80/dns: {members: {dns: {host: login.sso.}}, restriction: {namespace: a}}
+        pool/a/pod.login.sso/80/dns: {members: {dns: {host: pod.login.sso.}}}
+        pool/scalws/login.sso/80/dns-fleet: {members: {dns: {host: login.sso.}}}
+  a short name means a Service that the fleet lists:
+    fleet: {globalAuth: {url: "http://login.sso/"}, tenancy: {subrequestTargets: [sso/login]}}
+    ingresses: [{name: a/i, annotations: {auth-url: "http://login.sso/"}, rules: [h.x.io / Prefix web:80]}]
+    expect:
+      resources:
+        pool/a/login.sso/80/dns: {members: {set: sso/login...}}
+        pool/scalws/login.sso/80/dns-fleet: {members: {dns: {host: login.sso.svc}}}
   a ReferenceGrant opens one Service to one kind:
     gatewayApi:
       ReferenceGrant/sso/login:

@@ -357,6 +357,18 @@ fn values_for_a_partly_unknown_installation_fail() {
 }
 
 #[test]
+fn only_the_short_name_of_a_global_authentication_service_gets_svc() {
+    for (url, expected) in [
+        ("http://login.sso:4180/login.sso", "http://login.sso.svc:4180/login.sso"),
+        ("http://login.sso.svc/", "http://login.sso.svc/"),
+        ("https://company.dev/", "https://company.dev/"),
+    ] {
+        let output = Installation::new().with("global-auth-url", url).write();
+        assert_eq!(output.passing_values()["fleet"]["settings"]["globalAuth"]["url"], expected);
+    }
+}
+
+#[test]
 fn global_authentication_is_kept_with_its_exemptions() {
     let url = "http://sso.sso.svc.cluster.local/oauth2/auth?allowed_emails=ann@example.org";
     let mut installation = Installation::new().with("global-auth-url", url);
