@@ -161,6 +161,8 @@ reasons! {
     FIELD_IGNORED = "FieldIgnored";
     /// The keys of a RoutePolicy are fetched without TLS.
     UNENCRYPTED = "KeysUnencrypted";
+    /// An ExternalAuth filter neither copies nor removes any identity header.
+    NO_IDENTITY_HEADERS = "NoIdentityHeaders";
 }
 
 /// Truncates a string to 200 characters for use in a message.

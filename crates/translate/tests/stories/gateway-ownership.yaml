@@ -237,6 +237,7 @@ stories:
             filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: web, port: 80}}}, {type: CORS, cors: {}}]
     expect:
       actions: {"*:80 prefix /": {policies: ["a/r/HTTPRoute:0.1", scalws/default/fleet-auth, "a/r/HTTPRoute:0.0..."], authExemptions: null}}
+      findings: [HTTPRoute/a/r Warning NoIdentityHeaders]
 
   with crossNamespacePaths a listener of another namespace gets a free port of a host, but none below a wildcard of its owner:
     fleet: {tenancy: {crossNamespacePaths: true}}

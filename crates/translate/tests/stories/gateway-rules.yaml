@@ -53,6 +53,7 @@ stories:
       findings:
         - HTTPRoute/a/r Warning ReferenceInvalid ... requests are not mirrored
         - HTTPRoute/a/r Warning ReferenceInvalid ... the rule returns 500
+        - HTTPRoute/a/r Warning NoIdentityHeaders
 
   a header modifier applies before the authorization that follows it:
     gatewayApi:
@@ -73,6 +74,9 @@ stories:
       resources:
         "policy/a/r/HTTPRoute:0.0:": {external: {extAuthz: {requestHeaders: null}}}
         "policy/a/r/HTTPRoute:0.2:": {external: {extAuthz: {requestHeaders: {set: [[x-tenant, a]]}}}}
+      findings:
+        - HTTPRoute/a/r Warning NoIdentityHeaders ... filters[0].externalAuth.http.allowedResponseHeaders
+        - HTTPRoute/a/r Warning NoIdentityHeaders ... filters[2]
 
   timeouts, retries, sessions and filters reach the proxy:
     gatewayApi:

@@ -21,8 +21,7 @@ use tokio::runtime::Runtime;
 
 const AUTHELIA: &str = "192.0.2.2:9091";
 const PORTAL: &str = "auth.corp.test";
-/// The filter of the last host has no `allowedResponseHeaders`, which means all.
-const HOSTS: [&str; 4] = ["ingress.corp.test", "policy.corp.test", "filter.corp.test", "all.corp.test"];
+const HOSTS: [&str; 3] = ["ingress.corp.test", "policy.corp.test", "filter.corp.test"];
 
 /// Each `bypass` rule is something that a client could pretend to match.
 const CONFIGURATION: &str = "
@@ -86,7 +85,6 @@ spec:
   gatewayClassName: scalws
   listeners:
   - {name: filter, hostname: filter.corp.test, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: corp}]}}
-  - {name: all, hostname: all.corp.test, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: corp}]}}
 ";
 
 /// Paths that Authelia could take for another host or a public path, while a backend takes them for `/admin`.
@@ -164,7 +162,6 @@ fn manifests(secret: String) -> String {
         annotated("ingress", annotations),
         annotated("policy", json!({"scalws.io/policy": "login"})),
         route("filter", &["Remote-User", "Remote-Groups"]),
-        route("all", &[]),
     ]
     .join("---\n")
 }
@@ -287,7 +284,7 @@ async fn users_get_what_the_rules_allow(browser: &Browser, host: &str, ali: &str
 
     // Authelia names no user here, so only a list of headers tells the proxy which of the client's to remove.
     let public = browser.get(host, "/public/logo.png", &[("remote-user", "root")]).await?;
-    assert_eq!(identity(&public)?[0], if host == "all.corp.test" { "root" } else { "" }, "{host}");
+    assert_eq!(identity(&public)?[0], "", "{host}");
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use config::limits::HEADER_CHANGES_MAX;
 use config::text::changeable_header;
 use config::{ExtAuthz, Piece, Template};
-use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use router::{EarlyResponse, Reason, RequestInfo};
@@ -106,12 +106,7 @@ impl External {
     /// Returns the edits that replace the client's headers with those of the service (`allowedResponseHeaders`). An
     /// empty value only removes the header.
     fn copy_headers(&self, response: &HeaderMap) -> Result<HeaderEdits, Denial> {
-        let copied = if self.copies_all_headers {
-            // These describe the service's response body, and would make the backend misread the request body.
-            select(response, |name| name != CONTENT_TYPE && name != CONTENT_ENCODING)
-        } else {
-            select(response, |name| self.response_headers.contains(name))
-        };
+        let copied = select(response, |name| self.response_headers.contains(name));
         if copied.len() > HEADER_CHANGES_MAX {
             return Err(failed(format_args!("the service returned more than {HEADER_CHANGES_MAX} headers to copy")));
         }

@@ -39,8 +39,6 @@ pub(super) struct External {
     /// The defaults, then the policy's headers. The last value for a name wins, and empty values are omitted.
     request_headers: Box<[(HeaderName, Template)]>,
     pub(super) response_headers: Box<[HeaderName]>,
-    /// Set if an `ExternalAuth` filter lists no response headers.
-    copies_all_headers: bool,
     signin: Option<UrlTemplate>,
     always_set_cookie: bool,
     ext_authz: Option<Box<(ExtAuthz, HeaderEdits)>>,
@@ -132,7 +130,6 @@ impl External {
                 .filter(|text| changeable_header(text).is_ok())
                 .map(|text| name(text))
                 .collect::<Result<_, _>>()?,
-            copies_all_headers: auth.ext_authz.is_some() && auth.response_headers.is_empty(),
             signin: auth.signin.clone(),
             always_set_cookie: auth.always_set_cookie,
             ext_authz: ext_authz.transpose().map_err(Fault::invalid)?,

@@ -73,21 +73,24 @@ async fn a_target_with_dot_segments_is_not_sent_to_the_service() {
 }
 
 #[tokio::test]
-async fn without_a_list_all_headers_of_the_service_replace_those_of_the_client() {
+async fn only_listed_end_to_end_headers_of_the_service_replace_those_of_the_client() {
     let mut guarded = Guarded::new().await;
     guarded.listen(json!({"underscoresInHeaders": true})).await;
     guarded.set_policy(ext_authz(json!({}), &[])).await;
     let response = "HTTP/1.1 200 OK\r\nX-User: alice\r\nX-Groups:\r\nHost: b.example\r\nContent-Type: text/plain\r\n\
-                    Connection: close\r\nContent-Length: 2\r\n\r\nok";
+                    X-Hop: 1\r\nConnection: close, x-hop\r\nContent-Length: 2\r\n\r\nok";
     guarded.fixture.members("auth", &[&responding(response).await]);
+    assert!(guarded.get(&[]).await.upstream_header("x-user").is_empty(), "an empty list copies nothing");
+
+    guarded.set_policy(ext_authz(json!({}), &["x-user", "x-groups", "x-hop"])).await;
     let reply = guarded.get(&["X-User: root", "X_User: root", "X-Groups: root", "Content-Type: a/b", "X-Own: 1"]).await;
-    let received = ["x-user", "x_user", "x-groups", "host", "content-type", "content-length", "x-own"];
+    let received = ["x-user", "x_user", "x-groups", "host", "content-type", "x-hop", "x-own"];
     assert_eq!(
         received.map(|name| reply.upstream_header(name).concat()),
         ["alice", "", "", "a.example", "a/b", "", "1"]
     );
 
-    let many: String = (0..=config::limits::HEADER_CHANGES_MAX).map(|number| format!("X-{number}: 1\r\n")).collect();
+    let many: String = (0..=config::limits::HEADER_CHANGES_MAX).map(|number| format!("X-User: {number}\r\n")).collect();
     guarded.fixture.members("auth", &[&responding(format!("HTTP/1.1 200 OK\r\n{many}\r\n")).await]);
     assert_eq!(guarded.get(&[]).await.status, 500);
 }

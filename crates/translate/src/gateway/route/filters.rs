@@ -10,7 +10,7 @@ use gateway_types::{
 
 use super::backend::{Backends, Traffic};
 use crate::gateway::problem::Problem;
-use crate::model::{SharedResources, shorten};
+use crate::model::{Finding, SharedResources, reasons, shorten};
 use crate::objects::{FLEET_GROUP, NamespacedName, ObjectId, ObjectKind};
 use crate::references::policy::Policy;
 
@@ -175,8 +175,15 @@ impl Filters {
             let earlier = std::mem::take(&mut self.changes.request_headers);
             let mut auth = external_auth(spec, earlier).map_err(invalid)?;
             let mut own = SharedResources::default();
-            let field = format!("{field}.externalAuth.backendRef");
             let is_grpc = spec.protocol == "GRPC";
+            if !is_grpc && auth.response_headers.is_empty() {
+                let field = format!("{field}.externalAuth.http.allowedResponseHeaders");
+                let message = "the list is empty, so the backend gets no header of the service, and a client can send its \
+                               own; list the identity headers that the backend trusts";
+                backends.findings.push(Finding::warning(reasons::NO_IDENTITY_HEADERS, field, message));
+            }
+
+            let field = format!("{field}.externalAuth.backendRef");
             auth.pool = backends.pool(
                 &mut own,
                 &spec.backend_ref,
@@ -275,6 +282,16 @@ fn cors(spec: &Cors) -> config::Cors {
     }
 }
 
+/// Reads an entry of `allowedResponseHeaders`, which forbids more names than a header modifier does (Gateway API 1.7.1).
+fn copied_header(name: &str) -> Result<String, String> {
+    let name = name.to_ascii_lowercase();
+    if ["authority", "proxy-authenticate", "proxy-authorization"].contains(&name.as_str()) {
+        return Err(format!("allowedResponseHeaders: the header {name:?} must not be copied; remove it"));
+    }
+    text::changeable_header(&name).map_err(|why| format!("allowedResponseHeaders: {why}"))?;
+    Ok(name)
+}
+
 /// Returns the settings without the pool.
 fn external_auth(spec: &gateway_types::ExternalAuth, request_headers: HeaderChanges) -> Result<ExternalAuth, String> {
     let http = spec.http.clone().unwrap_or_default();
@@ -301,9 +318,24 @@ fn external_auth(spec: &gateway_types::ExternalAuth, request_headers: HeaderChan
         response_headers: http
             .allowed_response_headers
             .iter()
-            .map(|name| changeable(name))
+            .map(|name| copied_header(name))
             .collect::<Result<_, _>>()?,
         ext_authz: Some(ExtAuthz { grpc: spec.protocol == "GRPC", allowed_headers, body_bytes, request_headers }),
         ..ExternalAuth::default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::copied_header;
+
+    #[test]
+    fn no_control_header_can_be_copied_from_an_authorization_response() {
+        let names = "Content-Length Transfer-Encoding TE Connection Keep-Alive Upgrade Proxy-Connection Trailer \
+                     HTTP2-Settings Expect Host Authority :authority Proxy-Authenticate Proxy-Authorization";
+        for name in names.split(' ') {
+            assert!(copied_header(name).is_err(), "{name}");
+        }
+        assert_eq!(copied_header("Authorization").unwrap(), "authorization");
+    }
 }
