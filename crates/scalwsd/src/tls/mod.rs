@@ -118,7 +118,7 @@ impl Termination {
     pub(crate) fn stream_server(&self, certificates: &Arc<Candidates>, hello: &ClientHello<'_>) -> Server {
         let mut server = self.template.clone();
         server.cert_resolver = Arc::clone(certificates) as _;
-        server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, Some(certificates)));
+        server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, certificates));
         // The member's protocol is unknown, so none is negotiated. PostgreSQL clients are the exception: with
         // `sslnegotiation=direct` they offer nothing else and fail without it.
         let offered = hello.alpn().into_iter().flatten();
@@ -149,8 +149,8 @@ impl Termination {
         let rsa_owner = certificates.rsa_owner;
         let Some(client_auth) = client_auth.cloned() else {
             let mut server = self.template.clone();
+            server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, &certificates));
             server.cert_resolver = certificates;
-            server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, own));
             return Some(Server { config: Arc::new(server), rsa_owner });
         };
         let mut server = self.versions.clone().with_client_cert_verifier(client_auth).with_cert_resolver(certificates);

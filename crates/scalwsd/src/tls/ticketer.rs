@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use proxy_api::Digest;
 use proxy_api::ticket_keys::{ROTATION_MS, TicketKey, TicketKeys};
 use rustls::server::ProducesTickets;
 
@@ -16,6 +15,8 @@ use crate::clock;
 
 /// Bounds the cost of a forged ticket, which is tried with every key. Ours have less than 500 bytes.
 const TICKET_BYTES_MAX: usize = 1_024;
+/// Takes the place of the fleet's key inside a ticket that the keys of this process encrypt.
+const NO_FLEET_KEY: &[u8] = &[0; 32];
 
 /// The ticket keys of all listeners. A ticket of the fleet is a random nonce, followed by the encrypted session.
 #[derive(Debug)]
@@ -42,54 +43,44 @@ impl Ticketer {
             self.fleet.rcu(|keys| TicketKeys::new(&keys.export(now), now));
         }
     }
-
-    fn encrypt(&self, session: &[u8]) -> Option<Vec<u8>> {
-        let keys = self.fleet.load();
-        let Some(secret) = keys.encrypting(clock::now_ms()) else { return self.own.encrypt(session) };
-        let nonce: [u8; NONCE_LEN] = rand::random();
-        let mut sealed = session.to_vec();
-        let unique = Nonce::assume_unique_for_key(nonce);
-        let tag = cipher(secret)?.seal_in_place_separate_tag(unique, Aad::empty(), &mut sealed).ok()?;
-        Some([&nonce, &sealed[..], tag.as_ref()].concat())
-    }
-
-    fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
-        if ticket.len() > TICKET_BYTES_MAX {
-            return None;
-        }
-        let of_fleet = self.fleet.load().decrypting(clock::now_ms()).find_map(|secret| open(secret, ticket));
-        of_fleet.or_else(|| self.own.decrypt(ticket))
-    }
 }
 
-/// A large fleet can issue more tickets with one key than AES-GCM allows with random nonces (RFC 8452 section 9).
-fn cipher(secret: &[u8; 32]) -> Option<LessSafeKey> {
-    UnboundKey::new(&AES_256_GCM_SIV, secret).ok().map(LessSafeKey::new)
-}
-
-fn open(secret: &[u8; 32], ticket: &[u8]) -> Option<Vec<u8>> {
-    let (nonce, sealed) = ticket.split_first_chunk::<NONCE_LEN>()?;
-    let mut session = sealed.to_vec();
-    let nonce = Nonce::assume_unique_for_key(*nonce);
-    let length = cipher(secret)?.open_in_place(nonce, Aad::empty(), &mut session).ok()?.len();
-    session.truncate(length);
-    Some(session)
-}
-
-/// The ticketer for one handshake. A client that resumes sees no certificate, so without this check it would take the
-/// next owner of a host for the previous one.
+/// The ticketer for one handshake. Its keys also depend on the host's certificates and private keys, for two reasons:
+///
+/// - A client that resumes sees no certificate, and would take the next owner of a host for the previous one.
+/// - Stolen keys of the fleet become useless as soon as the private keys are replaced.
 #[derive(Debug)]
 pub(super) struct HostTicketer {
     keys: Arc<Ticketer>,
-    certificates: Digest,
+    certificates: Arc<Candidates>,
 }
 
 impl HostTicketer {
-    /// `own` are the host's certificates. The default certificate does not count, because each proxy may have its own.
-    pub(super) fn new(keys: &Arc<Ticketer>, own: Option<&Arc<Candidates>>) -> HostTicketer {
-        let leaves = own.iter().flat_map(|own| &own.keys).filter_map(|certified| certified.cert.first());
-        let digests: Vec<u8> = leaves.flat_map(|leaf| Digest::of(leaf).0).collect();
-        HostTicketer { keys: Arc::clone(keys), certificates: Digest::of(&digests) }
+    pub(super) fn new(keys: &Arc<Ticketer>, certificates: &Arc<Candidates>) -> HostTicketer {
+        HostTicketer { keys: Arc::clone(keys), certificates: Arc::clone(certificates) }
+    }
+
+    /// A large fleet can issue more tickets with one key than AES-GCM allows with random nonces (RFC 8452 section 9).
+    fn cipher(&self, secret: &[u8]) -> Option<LessSafeKey> {
+        let key = self.certificates.derive_ticket_key(secret);
+        UnboundKey::new(&AES_256_GCM_SIV, key.as_ref()).ok().map(LessSafeKey::new)
+    }
+
+    fn seal(&self, secret: &[u8], session: &[u8]) -> Option<Vec<u8>> {
+        let nonce: [u8; NONCE_LEN] = rand::random();
+        let mut sealed = session.to_vec();
+        let unique = Nonce::assume_unique_for_key(nonce);
+        let tag = self.cipher(secret)?.seal_in_place_separate_tag(unique, Aad::empty(), &mut sealed).ok()?;
+        Some([&nonce, &sealed[..], tag.as_ref()].concat())
+    }
+
+    fn open(&self, secret: &[u8], ticket: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, sealed) = ticket.split_first_chunk::<NONCE_LEN>()?;
+        let mut session = sealed.to_vec();
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let length = self.cipher(secret)?.open_in_place(nonce, Aad::empty(), &mut session).ok()?.len();
+        session.truncate(length);
+        Some(session)
     }
 }
 
@@ -103,22 +94,53 @@ impl ProducesTickets for HostTicketer {
     }
 
     fn encrypt(&self, session: &[u8]) -> Option<Vec<u8>> {
-        self.keys.encrypt(&[&self.certificates.0, session].concat())
+        match self.keys.fleet.load().encrypting(clock::now_ms()) {
+            Some(secret) => self.seal(secret, session),
+            None => self.keys.own.encrypt(&self.seal(NO_FLEET_KEY, session)?),
+        }
     }
 
     fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
-        Some(self.keys.decrypt(ticket)?.strip_prefix(&self.certificates.0)?.to_vec())
+        if ticket.len() > TICKET_BYTES_MAX {
+            return None;
+        }
+        let of_fleet = self.keys.fleet.load().decrypting(clock::now_ms()).find_map(|secret| self.open(secret, ticket));
+        of_fleet.or_else(|| self.open(NO_FLEET_KEY, &self.keys.own.decrypt(ticket)?))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::sync::LazyLock;
 
-    fn with_key(secret: u8, valid_ms: u64) -> Ticketer {
-        let ticketer = Ticketer::new().unwrap();
-        ticketer.set_fleet_keys(&[TicketKey { secret: [secret; 32], valid_ms }]);
-        ticketer
+    use super::*;
+    use crate::tls::certificate::{Certificate, self_signed};
+
+    /// All ticketers have the same public certificate, whatever their `private_key`.
+    fn ticketer(secret: u8, valid_ms: u64, private_key: &[u8]) -> HostTicketer {
+        static PUBLIC: LazyLock<Certificate> =
+            LazyLock::new(|| self_signed(&rustls::crypto::aws_lc_rs::default_provider()).unwrap());
+        let mut certificates = Candidates::default();
+        certificates.push("a", Certificate::new((*PUBLIC.certified).clone(), private_key));
+
+        let keys = Ticketer::new().unwrap();
+        keys.set_fleet_keys(&[TicketKey { secret: [secret; 32], valid_ms }]);
+        HostTicketer::new(&Arc::new(keys), &Arc::new(certificates))
+    }
+
+    fn with_key(secret: u8, valid_ms: u64) -> HostTicketer {
+        ticketer(secret, valid_ms, b"current")
+    }
+
+    #[test]
+    fn stolen_ticket_keys_neither_read_nor_forge_a_ticket_without_the_private_key() {
+        // With the shorter lifetime, the keys of the process are in use.
+        for valid_ms in [2 * ROTATION_MS, ROTATION_MS] {
+            let proxy = with_key(1, valid_ms);
+            let attacker = HostTicketer { keys: Arc::clone(&proxy.keys), ..ticketer(1, valid_ms, b"replaced") };
+            assert_eq!(attacker.decrypt(&proxy.encrypt(b"session").unwrap()), None);
+            assert_eq!(proxy.decrypt(&attacker.encrypt(b"session").unwrap()), None);
+        }
     }
 
     #[test]

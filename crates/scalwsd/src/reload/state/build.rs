@@ -175,7 +175,7 @@ impl Builder {
     fn pool(&self, name: &Name, namespace: &str, body: &PoolBody, state: &State) -> Result<Pool, Fault> {
         let live = |name: &config::CertificateName| {
             let missing = || Fault::missing(format!("client certificate {} is not live", name.to_name()));
-            state.certificates.get(name).map(Arc::clone).ok_or_else(missing)
+            state.certificates.get(name).map(|certificate| Arc::clone(&certificate.certified)).ok_or_else(missing)
         };
         let tls = body.tls.as_ref().map(|tls| {
             let certificate = tls.client_certificate.as_ref().map(live).transpose()?;
@@ -216,8 +216,8 @@ impl Builder {
 fn candidates(names: &[config::CertificateName], state: &State) -> Option<Arc<Candidates>> {
     let mut live = Candidates::default();
     for name in names {
-        if let Some(certified) = state.certificates.get(name) {
-            live.push(&name.namespace, Arc::clone(certified));
+        if let Some(certificate) = state.certificates.get(name) {
+            live.push(&name.namespace, certificate.clone());
         }
     }
     (!live.is_empty()).then(|| Arc::new(live))

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use config::{CertificateName, EnvelopeError, Kind, Loaded, ResourceId, TypedName};
-use rustls::sign::CertifiedKey;
 
 use crate::policy::Policies;
 use crate::resource::{Fault, Faults};
 use crate::snapshot::route::Routes;
 use crate::snapshot::{Host, Listener, Snapshot};
 use crate::telemetry::route_metrics::SeriesIndex;
+use crate::tls::certificate::Certificate;
 use crate::upstream::{Pool, Pools};
 pub use build::Builder;
 
@@ -49,7 +49,7 @@ pub struct State {
     faults: Faults,
     pub(crate) pools: Pools,
     pub(crate) policies: Policies,
-    pub(crate) certificates: BTreeMap<CertificateName, Arc<CertifiedKey>>,
+    pub(crate) certificates: BTreeMap<CertificateName, Certificate>,
     series: SeriesIndex,
     snapshot: Snapshot,
 }
