@@ -184,7 +184,10 @@ fleet:
     # More entries of spec.metrics, and spec.behavior, of the HorizontalPodAutoscaler.
     metrics: []
     behavior: {}
-  # A change to settings skips its staged rollout if this gets a new value in the same upgrade, or is "always".
+  rollout:
+    # Immediate, or Canary to try each change to settings on a few proxies first and roll it back if their clients fail.
+    strategy: Immediate
+  # With Canary, a change to settings skips its trial if this gets a new value in the same upgrade, or is "always".
   promote: ""
   # Annotations of the workload.
   annotations: {}

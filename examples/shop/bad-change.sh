@@ -21,15 +21,17 @@ for client in 1 2 3 4 5 6; do
   clients="$clients $!"
 done
 
-echo 'Blocking the user agents "badbot|". The empty alternative matches every client.'
 cat >"$fleet" <<EOF
 apiVersion: scalws.io/v1alpha1
 kind: ProxyFleet
 metadata: {name: default, namespace: scalws}
 spec:
   workload: {kind: Deployment, name: local}
-  settings:
-    blockedUserAgents: ["badbot|"]
+  rollout: {strategy: Canary}
 EOF
+"$SCALWSCTL" wait --state "$STATE" >/dev/null || exit
+
+echo 'Blocking the user agents "badbot|". The empty alternative matches every client.'
+echo '  settings: {blockedUserAgents: ["badbot|"]}' >>"$fleet"
 "$SCALWSCTL" wait --state "$STATE"
 echo "scalwsctl wait exited with $?. $(grep -c 403 "$responses") of $(wc -l <"$responses") requests were denied."

@@ -45,6 +45,9 @@ metadata:
 spec:
   workload: {kind: {{ .Values.fleet.kind }}, name: {{ $name }}}
   serviceName: {{ $name }}
+  {{- with .Values.fleet.rollout }}
+  rollout: {{ toJson . }}
+  {{- end }}
   {{- with .Values.fleet.addresses }}
   addresses: {{ toJson . }}
   {{- end }}

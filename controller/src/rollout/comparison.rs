@@ -160,17 +160,13 @@ fn mean(values: impl Iterator<Item = f64>) -> Option<f64> {
     (count > 0).then(|| sum / f64::from(count))
 }
 
-/// Returns whether two groups are worse, or all but the worst one together. Returns `None` if those could not show it.
+/// Returns whether all groups but the worst one are worse together. Returns `None` if those could not show it.
 fn decide<'a>(observations: &[Observation<'a>], group: impl Fn(&Observation<'a>) -> &'a str) -> Option<bool> {
-    let rest = without_worst(observations, &group);
+    let rest = without_worst(observations, group);
     if !is_significant(&Vec::from_iter(rest.iter().map(|one| Observation { failed: 1.0, ..*one }))) {
         return None;
     }
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for one in observations {
-        groups.entry(group(one)).or_default().push(*one);
-    }
-    Some(groups.values().filter(|group| is_significant(group)).count() >= 2 || is_significant(&rest))
+    Some(is_significant(&rest))
 }
 
 /// Leaves out the group with the largest excess of failures.
@@ -228,5 +224,11 @@ mod tests {
         assert_eq!(is_worse(&[("a", 8, true), ("a", 8, true), ("b", 8, false)]), Some(false));
         assert_eq!(is_worse(&[("a", 1, true), ("b", 1, true), ("c", 1, true)]), None);
         assert_eq!(is_worse(&[("a", 40, true)]), None);
+    }
+
+    #[test]
+    fn a_few_clients_of_idle_namespaces_do_not_outweigh_the_rest() {
+        assert_eq!(is_worse(&[("a", 4, true), ("b", 4, true)]), Some(true));
+        assert_eq!(is_worse(&[("a", 4, true), ("b", 4, true), ("c", 40, false)]), Some(false));
     }
 }

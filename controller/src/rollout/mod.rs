@@ -1,4 +1,5 @@
-//! Tries a change to a fleet's settings on a few proxies before the others get it (ADR 0008).
+//! Tries a change to a fleet's settings on a few proxies before the others get it, if the fleet asks for that
+//! (ADR 0008).
 //!
 //! Translation sees a ProxyFleet with its last good `settings`, except during a `trial`, for which the load gate sends
 //! the configuration to the canaries only. `comparison` then decides from their traffic.
@@ -15,8 +16,8 @@ use translate::objects::ProxyFleet;
 use translate::{Change, FleetName, Object, ObjectKind};
 
 use crate::report::{Report, StatusView};
+use settings::FleetSettings;
 pub use settings::LastGood;
-use settings::{FleetSettings, trial_digest};
 pub use trial::{Action, FleetView, Proxy, Trial};
 
 /// A smaller fleet gets new settings without a trial.
@@ -73,21 +74,13 @@ impl Rollouts {
     fn update(&mut self, wanted: &ProxyFleet, status: &StatusView) {
         let name = FleetName::new(wanted.metadata.namespace(), wanted.metadata.name());
         if let Some(rollout) = self.fleets.get_mut(&name) {
-            let [old, new] = [&rollout.settings.wanted, wanted].map(|fleet| &*fleet.spec.settings);
-            if trial_digest(old) != trial_digest(new) {
+            if rollout.settings.wanted.spec.settings != wanted.spec.settings {
                 rollout.trial = None;
-            } else if let Some(trial) = &mut rollout.trial
-                && old != new
-            {
-                // Access control must reach all proxies now.
-                trial.interrupt();
-                rollout.status = Rollout::default();
             }
             rollout.settings.wanted = wanted.clone();
             rollout.is_reconciled = false;
         } else {
-            let is_running = status.fleets.get(&name).is_some_and(|fleet| fleet.with(|fleet| fleet.is_published()));
-            let mut settings = FleetSettings::new(wanted.clone(), is_running);
+            let mut settings = FleetSettings::new(wanted.clone());
             if let Some(stored) = self.stored.as_ref().and_then(|all| all.get(&name.to_string()))
                 && !status.fleets.is_published()
             {

@@ -1,4 +1,5 @@
-//! Decides which settings of one ProxyFleet are translated: those of the object, or the last good ones.
+//! Decides which settings of one ProxyFleet are translated: those of the object, or the last good ones. They are never
+//! mixed, because a mixture can admit a client that both versions deny.
 
 use std::sync::Arc;
 
@@ -6,13 +7,11 @@ use proxy_api::Digest;
 use serde::{Deserialize, Serialize};
 use status::{Rollout, RolloutState};
 use translate::Object;
-use translate::objects::{ProxyFleet, ProxySettings};
+use translate::objects::{PROMOTE_ANNOTATION, ProxyFleet, ProxySettings};
 
 use crate::changes::changed_fields;
 
-/// A change that also gives this annotation a new value needs no trial.
-const PROMOTE: &str = "scalws.io/promote";
-/// With this value, no change does.
+/// With this value of [`PROMOTE_ANNOTATION`], no change needs a trial.
 const ALWAYS: &str = "always";
 
 /// The settings that all proxies of a fleet serve outside a trial. The leader stores them.
@@ -23,18 +22,16 @@ pub struct LastGood {
     /// The ProxyFleet's generation when it had these settings, or 0.
     generation: i64,
     settings: ProxySettings,
-    /// The value of [`PROMOTE`] that was last seen.
+    /// The value of [`PROMOTE_ANNOTATION`] that was last seen.
     promotion: String,
     /// How these settings were rolled out, if they were changed.
     result: String,
-    /// The [`trial_digest`] of the settings that were rolled back, and why.
+    /// The [`digest`] of the settings that were rolled back, and why.
     rolled_back: Option<(Digest, String)>,
 }
 
-/// Identifies the part of the settings that needs a trial.
-pub(super) fn trial_digest(settings: &ProxySettings) -> Digest {
-    let part = settings.clone().with_access_control_of(&ProxySettings::default());
-    Digest::of(&serde_json::to_vec(&part).unwrap_or_default())
+fn digest(settings: &ProxySettings) -> Digest {
+    Digest::of(&serde_json::to_vec(settings).unwrap_or_default())
 }
 
 /// The wanted and the last good settings of a fleet.
@@ -46,11 +43,9 @@ pub(super) struct FleetSettings {
 }
 
 impl FleetSettings {
-    /// `is_running` means that the fleet has been serving without a ProxyFleet, and so with the default settings.
-    pub(super) fn new(wanted: ProxyFleet, is_running: bool) -> FleetSettings {
-        let has_defaults = is_running && translate::invalid_access_control(&wanted).is_none();
-        let last_good = has_defaults.then(|| LastGood { uid: wanted.metadata.uid.to_string(), ..LastGood::default() });
-        FleetSettings { wanted, last_good }
+    /// The first valid settings need no trial. A rollback could only lead to the defaults, which protect nothing.
+    pub(super) fn new(wanted: ProxyFleet) -> FleetSettings {
+        FleetSettings { wanted, last_good: None }
     }
 
     /// Takes what the leader has stored, unless that is of another object or older.
@@ -61,7 +56,7 @@ impl FleetSettings {
         }
     }
 
-    /// Accepts the part of the wanted settings that needs no trial, and returns the state of the rest.
+    /// Accepts the wanted settings if they need no trial, and returns the state of their rollout.
     pub(super) fn reconcile(&mut self) -> Rollout {
         let ProxyFleet { metadata, spec, .. } = &self.wanted;
         // A relist shows an object that was deleted and created again as an update.
@@ -83,10 +78,13 @@ impl FleetSettings {
         if good.settings != *spec.settings {
             good.result.clear();
         }
-        good.settings = std::mem::take(&mut good.settings).with_access_control_of(&spec.settings);
-        let promotion = metadata.annotations.get(PROMOTE).unwrap_or(&good.promotion).to_owned();
-        let is_promoted =
-            promotion == ALWAYS && metadata.annotations.get(PROMOTE).is_some() || promotion != good.promotion;
+        if !spec.needs_trial(&good.settings) {
+            good.settings.clone_from(&spec.settings);
+        }
+
+        let promotion = metadata.annotations.get(PROMOTE_ANNOTATION).unwrap_or(&good.promotion).to_owned();
+        let is_promoted = promotion == ALWAYS && metadata.annotations.get(PROMOTE_ANNOTATION).is_some()
+            || promotion != good.promotion;
         good.promotion = promotion;
         if good.settings == *spec.settings {
             good.generation = metadata.generation;
@@ -94,10 +92,10 @@ impl FleetSettings {
             return Rollout { state: RolloutState::Complete, message: good.result.clone() };
         }
         if is_promoted {
-            self.promote(&format!("promoted by the annotation {PROMOTE}"));
+            self.promote(&format!("promoted by the annotation {PROMOTE_ANNOTATION}"));
             return self.reconcile();
         }
-        match good.rolled_back.as_ref().filter(|(digest, _)| *digest == trial_digest(&spec.settings)) {
+        match good.rolled_back.as_ref().filter(|(rolled_back, _)| *rolled_back == digest(&spec.settings)) {
             Some((_, message)) => Rollout { state: RolloutState::RolledBack, message: message.clone() },
             None => Rollout { state: RolloutState::Preparing, message: format!("preparing to try {}", self.change()) },
         }
@@ -122,12 +120,13 @@ impl FleetSettings {
 
     pub(super) fn roll_back(&mut self, why: &str) {
         let message = format!(
-            "rolled back {}: {why}. All proxies serve the last good settings; fix the ProxyFleet, or run `scalwsctl \
-             rollout promote`",
+            "rolled back {}: {why}. All proxies serve the last good settings, so no protection that the change adds is \
+             in effect. Revert it, or run `scalwsctl rollout promote`. Until then, an edit of tenancy or \
+             blockedSourceRanges applies it too",
             self.change()
         );
         if let Some(good) = &mut self.last_good {
-            good.rolled_back = Some((trial_digest(&self.wanted.spec.settings), message));
+            good.rolled_back = Some((digest(&self.wanted.spec.settings), message));
         }
     }
 
@@ -143,5 +142,51 @@ impl FleetSettings {
             fleet.bad_settings = Box::default();
         }
         Arc::new(Object::ProxyFleet(Box::new(fleet)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn fleet(rollout: &Value, settings: &Value) -> ProxyFleet {
+        let spec = json!({"workload": {"kind": "Deployment", "name": "a"}, "rollout": rollout, "settings": settings});
+        serde_json::from_value(json!({"metadata": {"namespace": "a", "name": "a"}, "spec": spec})).unwrap()
+    }
+
+    #[test]
+    fn every_edit_is_served_whole_or_not_at_all() {
+        // Each version has a number that is equal where `tenancy` and `blockedSourceRanges` are.
+        let versions = [
+            (0, json!({})),
+            (0, json!({"blockedUserAgents": ["bot"]})),
+            (0, json!({"globalAuth": {"url": "https://sso.example.com/"}})),
+            (0, json!({"defaultAllowSourceRanges": ["10.0.0.0/8"]})),
+            (0, json!({"forwarded": {"trustedProxies": ["10.0.0.0/8"]}, "proxyProtocolSourceRanges": ["10.0.0.0/8"]})),
+            (1, json!({"blockedSourceRanges": ["192.0.2.0/24"]})),
+            (1, json!({"blockedSourceRanges": ["192.0.2.0/24"], "blockedUserAgents": ["bot"]})),
+            (2, json!({"tenancy": {"requireAssignment": true}, "blockedUserAgents": ["bot"]})),
+        ];
+        let pairs = versions.iter().flat_map(|one| versions.iter().map(move |other| [one, other]));
+
+        for (rollout, is_canary) in [(json!({}), false), (json!({"strategy": "Canary"}), true)] {
+            let mut settings = FleetSettings::new(fleet(&rollout, &json!({})));
+            let mut served = &versions[0];
+            for edit in pairs.clone().flatten() {
+                settings.wanted = fleet(&rollout, &edit.1);
+                if settings.reconcile().state == RolloutState::Preparing {
+                    settings.roll_back("clients failed");
+                }
+                if !is_canary || edit.0 != served.0 {
+                    served = edit;
+                }
+
+                let state = settings.reconcile().state;
+                assert_eq!(state, if served == edit { RolloutState::Complete } else { RolloutState::RolledBack });
+                assert_eq!(*settings.object(state), Object::ProxyFleet(fleet(&rollout, &served.1).into()), "{edit:?}");
+            }
+        }
     }
 }

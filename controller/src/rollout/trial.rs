@@ -66,8 +66,6 @@ pub struct Trial {
     phase: Phase,
     /// The canaries that stopped serving or did not load the settings, in any attempt.
     stopped: BTreeSet<Arc<str>>,
-    /// The samples and the duration in milliseconds of the attempts before [`Trial::interrupt`].
-    earlier: (Comparison, u64),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -81,7 +79,7 @@ enum Phase {
 #[derive(Clone, Debug)]
 struct Baseline {
     until_ms: u64,
-    /// The version with the part of the change that needs no trial.
+    /// A version with the last good settings, which replaces that of any earlier trial.
     version: Option<Version>,
     samples: BTreeMap<Arc<str>, Vec<(Version, TrafficSample)>>,
 }
@@ -94,9 +92,6 @@ struct Running {
     /// The first version with the new settings, and when it was published.
     published: Option<(Version, u64)>,
     has_loaded: bool,
-    /// How long the settings were tried in earlier attempts, and in all.
-    earlier_ms: u64,
-    tried_ms: u64,
     comparison: Comparison,
     compared_ms: u64,
     was_worse: bool,
@@ -124,14 +119,6 @@ impl Trial {
                 running.comparison.add(Side::Others, sample);
             }
             Phase::Running(_) => {}
-        }
-    }
-
-    /// Ends the current attempt and keeps its evidence, so that frequent interruptions cannot prevent a result.
-    pub fn interrupt(&mut self) {
-        if let Phase::Running(running) = &mut self.phase {
-            self.earlier = (std::mem::take(&mut running.comparison), running.tried_ms);
-            self.phase = Phase::Selecting;
         }
     }
 
@@ -167,7 +154,7 @@ impl Trial {
                     self.phase = Phase::Selecting;
                     return None;
                 }
-                let running = Running::new(samples, fleet, now_ms, std::mem::take(&mut self.earlier));
+                let running = Running::new(samples, fleet, now_ms);
                 let canaries = running.before.proxies.keys().cloned().collect();
                 self.phase = Phase::Running(Box::new(running));
                 Some(Action::Begin(canaries))
@@ -182,12 +169,8 @@ impl Trial {
 }
 
 impl Running {
-    fn new(
-        samples: BTreeMap<Arc<str>, Vec<TrafficSample>>,
-        fleet: &FleetView,
-        now_ms: u64,
-        (mut comparison, earlier_ms): (Comparison, u64),
-    ) -> Running {
+    fn new(samples: BTreeMap<Arc<str>, Vec<TrafficSample>>, fleet: &FleetView, now_ms: u64) -> Running {
+        let mut comparison = Comparison::default();
         let mut sampled = Vec::from_iter(samples);
         // A proxy without traffic would test nothing. Those with most clients come first.
         let clients = |sample: &TrafficSample| sample.hosts.values().map(|host| host.seen.count_ones()).sum::<u32>();
@@ -206,8 +189,6 @@ impl Running {
             others,
             published: None,
             has_loaded: false,
-            earlier_ms,
-            tried_ms: earlier_ms,
             comparison,
             compared_ms: now_ms,
             was_worse: false,
@@ -222,15 +203,12 @@ impl Running {
         if fleet.quarantined > self.before.quarantined {
             return Some(Action::RollBack("a canary crashed while it loaded them or another change".to_owned()));
         }
-        if self.before.proxies.keys().any(|agent| fleet.proxies.get(agent).is_some_and(|it| it.applied >= version)) {
-            self.tried_ms = self.earlier_ms + now_ms.saturating_sub(since_ms);
-        }
-        let is_over = self.tried_ms >= TRIAL_MS;
+        let is_over = now_ms >= since_ms + TRIAL_MS;
         let mut remaining = 0;
         for (agent, before) in &self.before.proxies {
             // A pod that is deleted says nothing about the settings.
             let Some(now) = fleet.proxies.get(agent) else { continue };
-            let is_late = now_ms >= since_ms + TRIAL_MS && now.applied < version;
+            let is_late = is_over && now.applied < version;
             if now.is_down || now.failed_listeners > before.failed_listeners || is_late {
                 stopped.insert(Arc::clone(agent));
             }
@@ -266,16 +244,12 @@ mod tests {
 
     /// Runs a trial on three proxies for a minute, and returns its result. `fails` gets the time and whether the proxy
     /// has the new settings.
-    fn run(interrupt_every_ms: u64, fails: impl Fn(u64, bool) -> bool) -> Option<Action> {
+    fn run(fails: impl Fn(u64, bool) -> bool) -> Option<Action> {
         let proxies = ["a", "b", "c"].map(|name| (name.into(), Proxy::default()));
         let mut fleet = FleetView { proxies: proxies.into(), ..FleetView::default() };
         let mut trial = Trial::default();
         let mut canaries = BTreeSet::new();
         for now_ms in (500..60_000).step_by(500) {
-            if now_ms % interrupt_every_ms == 0 {
-                trial.interrupt();
-                canaries.clear();
-            }
             for (name, proxy) in &mut fleet.proxies {
                 proxy.applied = fleet.version;
                 let status = if fails(now_ms, canaries.contains(name)) { 403 } else { 200 };
@@ -302,13 +276,7 @@ mod tests {
 
     #[test]
     fn the_failures_of_an_interrupted_trial_are_no_baseline() {
-        let result = run(u64::MAX, |now_ms, is_canary| is_canary || now_ms <= 1_000);
+        let result = run(|now_ms, is_canary| is_canary || now_ms <= 1_000);
         assert!(matches!(result, Some(Action::RollBack(_))), "{result:?}");
-    }
-
-    #[test]
-    fn frequent_interruptions_do_not_prevent_a_result() {
-        assert!(matches!(run(6_000, |_, _| false), Some(Action::Promote(_))));
-        assert!(matches!(run(6_000, |_, is_canary| is_canary), Some(Action::RollBack(_))));
     }
 }

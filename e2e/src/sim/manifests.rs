@@ -96,8 +96,11 @@ pub(crate) fn edit(rng: &mut Rng, objects: &mut Objects, poison: bool, mark: &mu
 /// Changes the settings of the second fleet.
 pub(crate) fn block_user_agent(objects: &mut Objects, pattern: &str) {
     let fleet = &fleets()[1];
-    let spec =
-        json!({"workload": {"kind": "Deployment", "name": "proxies"}, "settings": {"blockedUserAgents": [pattern]}});
+    let spec = json!({
+        "workload": {"kind": "Deployment", "name": "proxies"},
+        "rollout": {"strategy": "Canary"},
+        "settings": {"blockedUserAgents": [pattern]},
+    });
     let metadata = json!({"namespace": fleet.namespace, "name": fleet.name});
     put(objects, json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": metadata, "spec": spec}));
 }

@@ -30,7 +30,8 @@ fn app(number: usize) -> String {
 }
 
 fn fleet(settings: Value) -> String {
-    let spec = json!({"workload": {"kind": "Deployment", "name": "local"}, "settings": settings});
+    let workload = json!({"kind": "Deployment", "name": "local"});
+    let spec = json!({"workload": workload, "rollout": {"strategy": "Canary"}, "settings": settings});
     let metadata = json!({"namespace": "scalws", "name": "default"});
     json!({"apiVersion": "scalws.io/v1alpha1", "kind": "ProxyFleet", "metadata": metadata, "spec": spec}).to_string()
 }
@@ -247,11 +248,10 @@ mod serial {
     }
 
     #[test]
-    fn one_client_cannot_roll_back_and_a_trial_delays_neither_endpoints_nor_access_control() -> Result<()> {
+    fn one_client_cannot_roll_back_and_a_trial_delays_no_endpoints() -> Result<()> {
         let fixture = Fixture::start(3)?;
-        let clients = fixture.clients(1, HOSTS)?;
-        let mut settings = json!({"blockedUserAgents": ["browser"]});
-        fixture.shop.write("fleet.yaml", &fleet(settings.clone()))?;
+        let _clients = fixture.clients(1, HOSTS)?;
+        fixture.shop.write("fleet.yaml", &fleet(json!({"blockedUserAgents": ["browser"]})))?;
         fixture.wait_for_trial()?;
         let mut deadline = testkit::Deadline::after(Duration::from_secs(15));
         fixture.shop.write("new.yaml", &app(HOSTS))?;
@@ -263,14 +263,21 @@ mod serial {
         fixture.ctl("wait", 0, &[])?;
         ensure!(!deadline.has_passed(), "a tenant's change waited for more than 15 s");
         fixture.ctl("history", 0, &["rolled out", "not tested"])?;
-        drop(clients);
+        Ok(())
+    }
 
-        // The blocked clients' errors must not undo an address list, even if the rest of the change is rolled back.
+    #[test]
+    fn a_wrong_allow_list_is_rolled_back_until_an_edit_without_a_trial_applies_it() -> Result<()> {
+        let fixture = Fixture::start(3)?;
         let _clients = fixture.clients(6, HOSTS)?;
-        settings["blockedUserAgents"] = json!([]);
-        settings["blockedSourceRanges"] = json!(["127.0.0.1/32"]);
+        let mut settings = json!({"defaultAllowSourceRanges": ["10.0.0.0/8"]});
+        fixture.shop.write("fleet.yaml", &fleet(settings.clone()))?;
+        fixture.ctl("wait", 1, &["rolled back", "mostly 403", "no protection", "rollout promote"])?;
+        fixture.ensure_response(&host(0), "shop/web")?;
+
+        settings["blockedSourceRanges"] = json!(["127.0.1.0/24"]);
         fixture.shop.write("fleet.yaml", &fleet(settings))?;
-        fixture.wait_for_trial()?;
+        fixture.ctl("wait", 0, &[])?;
         fixture.ensure_response(&host(0), "403")
     }
 

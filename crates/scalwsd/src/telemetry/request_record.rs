@@ -279,7 +279,10 @@ impl Drop for RequestRecord {
         }
         if let Some(host) = &self.sampled_host {
             let namespace = self.series.as_deref().map_or("", Series::namespace);
-            self.telemetry.traffic.record(host, namespace, self.client, sample.status);
+            // A redirect to a login page is a denial too.
+            let is_login = self.reason == Some(Reason::External) && sample.status < 400;
+            let status = if is_login { StatusCode::UNAUTHORIZED.as_u16() } else { sample.status };
+            self.telemetry.traffic.record(host, namespace, self.client, status);
         }
         if self.format != AccessLogFormat::Off || self.span.is_some() {
             self.write(&sample);

@@ -54,8 +54,9 @@ pub use policy_forwarding::{
 };
 pub use policy_jwt::{PolicyClaimHeader, PolicyJwks, PolicyJwt, PolicyJwtIssuer, PolicyRequiredClaim};
 pub use proxy_fleet::{
-    ExtraPort, FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, ProxyFleet, ProxyFleetSpec,
-    ProxyFleetStatus, StuckAgent, VERSION as FLEET_VERSION, Workload, WorkloadKind,
+    ExtraPort, FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, PROMOTE_ANNOTATION, ProxyFleet,
+    ProxyFleetSpec, ProxyFleetStatus, RolloutSpec, RolloutStrategy, StuckAgent, VERSION as FLEET_VERSION, Workload,
+    WorkloadKind,
 };
 pub use proxy_settings::{
     BadSetting, Budget, DomainAssignment, GlobalAuth, Namespaces, ProxySettings, RequiredPolicy, Tenancy,

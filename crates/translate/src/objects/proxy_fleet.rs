@@ -12,6 +12,9 @@ pub const GROUP: &str = "scalws.io";
 /// The version of ProxyFleet.
 pub const VERSION: &str = "v1alpha1";
 
+/// An edit that gives this annotation of a ProxyFleet a new value needs no trial.
+pub const PROMOTE_ANNOTATION: &str = "scalws.io/promote";
+
 /// A ProxyFleet.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ProxyFleet {
@@ -76,9 +79,38 @@ pub struct ProxyFleetSpec {
     /// Settings for all Ingresses and routes of the fleet.
     #[serde(default)]
     pub settings: Box<super::ProxySettings>,
+    /// How a change to `settings` reaches the proxies.
+    #[serde(default)]
+    pub rollout: RolloutSpec,
+}
+
+/// How a change to the settings of a fleet reaches its proxies.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct RolloutSpec {
+    /// Immediate applies a change to all proxies. Canary first tries it on a few, and rolls it back if their clients
+    /// fail, which enough hostile clients can force. An edit of tenancy or blockedSourceRanges is never tried.
+    pub strategy: RolloutStrategy,
+}
+
+/// Whether a change to the settings is tried first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]
+pub enum RolloutStrategy {
+    #[default]
+    Immediate,
+    Canary,
 }
 
 impl ProxyFleetSpec {
+    /// Returns whether these settings are tried before they replace `current`, unless they are promoted.
+    pub fn needs_trial(&self, current: &super::ProxySettings) -> bool {
+        // These two are how an administrator stops a tenant or an attacker, who must not be able to undo that.
+        self.rollout.strategy == RolloutStrategy::Canary
+            && self.settings.tenancy == current.tenancy
+            && self.settings.blocked_source_ranges == current.blocked_source_ranges
+    }
+
     /// Returns the ports of the Service that are for TCPRoutes.
     pub(crate) fn tcp_ports(&self) -> Vec<u16> {
         self.extra_ports.iter().filter(|extra| extra.protocol == FleetProtocol::Tcp).map(|extra| extra.port).collect()

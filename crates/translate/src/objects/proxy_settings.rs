@@ -81,27 +81,6 @@ impl ProxySettings {
         let lists = [&self.blocked_source_ranges, &self.default_allow_source_ranges, &self.default_deny_source_ranges];
         lists.iter().any(|list| !list.is_empty())
     }
-
-    /// Returns these settings with the tenancy, authentication and address lists of `other`. A staged rollout never
-    /// delays those or rolls them back, because the clients that they deny could otherwise undo them.
-    pub fn with_access_control_of(self, other: &ProxySettings) -> ProxySettings {
-        // A new field counts as access control until it is listed here.
-        let annotations_prefix = other.ingress.annotations_prefix.clone();
-        ProxySettings {
-            blocked_user_agents: self.blocked_user_agents,
-            public_ports: self.public_ports,
-            default_backend: self.default_backend,
-            tls: self.tls,
-            hsts: self.hsts,
-            clients: self.clients,
-            headers: self.headers,
-            compression: self.compression,
-            access_log_format: self.access_log_format,
-            tracing: self.tracing,
-            ingress: IngressSettings { annotations_prefix, ..self.ingress },
-            ..other.clone()
-        }
-    }
 }
 
 impl Default for ProxySettings {

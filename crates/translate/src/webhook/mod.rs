@@ -6,6 +6,7 @@
 mod checks;
 mod classes;
 mod references;
+mod rollback;
 mod update;
 
 use serde::Deserialize;
@@ -93,6 +94,7 @@ pub fn review(classes: &Classes, body: &[u8]) -> Option<(Response, Option<Refere
     if is_terminating || !matches!(operation.as_str(), "CREATE" | "UPDATE") {
         return Some((Response { uid, ..Response::default() }, None));
     }
+    let of_rollback = rollback::warning(&old_object, &object).map(str::to_owned);
     let Checked { faults, warnings, ingress, .. } = checks::check(classes, object.clone());
     let (added, kept) = update::partition(classes, faults, object, &old_object);
     let references = if added.is_empty() {
@@ -106,6 +108,7 @@ pub fn review(classes: &Classes, body: &[u8]) -> Option<(Response, Option<Refere
     };
     let faults = messages(added);
     let warnings = messages(kept.into_iter().chain(warnings));
+    let warnings = of_rollback.into_iter().chain(warnings).take(MESSAGES_MAX).collect();
     Some((Response { uid, faults, warnings }, references))
 }
 

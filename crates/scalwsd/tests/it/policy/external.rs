@@ -222,3 +222,22 @@ async fn the_password_for_a_route_policy_reaches_no_policy_of_another_namespace(
         while guarded.requested.try_recv().is_ok() {}
     }
 }
+
+#[tokio::test]
+async fn a_redirect_to_the_login_page_counts_as_a_failure_in_a_trial() {
+    let mut guarded = Guarded::new().await;
+    let signin = json!({"origin": [{"text": "https://id.example"}], "target": [{"text": "/"}]});
+    guarded.set_policy(external_auth(json!({"signin": signin}))).await;
+    guarded.app_responds("302 Found\r\nContent-Length: 0").await;
+    let socket = guarded.fixture.dir.path().join("admin");
+    tokio::spawn(guarded.fixture.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
+    let mut admin = proxy_api::admin::AdminClient::connect(&socket).await.unwrap();
+
+    // The first call starts the sampling.
+    admin.sample_traffic().await.unwrap();
+    for (header, has_failed) in [("X-Status: 200", false), ("X-Status: 401", true)] {
+        assert_eq!(guarded.get(&[header]).await.status, 302);
+        let sample = admin.sample_traffic().await.unwrap();
+        assert_eq!(sample.hosts["a.example"].failed != 0, has_failed, "{header}");
+    }
+}

@@ -57,7 +57,8 @@ pub(super) fn make_mistakes(release: &Release, admin: &Operator) -> Result<()> {
     let clients = start_clients(release)?;
     ensure_all(&clients, 200, "at first")?;
 
-    let patch = r#"--patch={"spec": {"settings": {"blockedUserAgents": ["badbot|"]}}}"#;
+    let patch =
+        r#"--patch={"spec": {"rollout": {"strategy": "Canary"}, "settings": {"blockedUserAgents": ["badbot|"]}}}"#;
     release.kubectl(&["patch", "proxyfleet/default", "--type=merge", patch])?;
     admin.run("wait", 1, &["rolled back", "mostly 403", "other proxies: 0 of"])?;
     release.kubectl(&["wait", "proxyfleet/default", "--for=condition=Stalled"])?;
