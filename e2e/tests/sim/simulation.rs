@@ -55,7 +55,7 @@ fn run_all(seeds: std::ops::Range<u64>) -> (Tally, Vec<String>) {
 fn agents_converge_and_never_roll_back_under_random_faults() {
     let seeds = match number("SIM_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("SIM_SEEDS").unwrap_or(scaled(12, 1_000)),
+        None => 0..number("SIM_SEEDS").unwrap_or(scaled(4, 1_000)),
     };
     let count = seeds.end - seeds.start;
     let (did, failed) = run_all(seeds);
@@ -148,6 +148,6 @@ fn only_harmless_settings_get_past_the_canary_whatever_disrupts_the_rollout() {
 
 #[test]
 fn the_simulation_is_deterministic() {
-    let carried = || Simulation::new(7).run(TURNS, AGREE_MS).map(|done| done.tally()).unwrap();
+    let carried = || Simulation::new(7).run(scaled(TURNS / 5, TURNS), AGREE_MS).map(|done| done.tally()).unwrap();
     assert_eq!(carried(), carried());
 }

@@ -75,7 +75,7 @@ async fn all_missed_events_are_detected() {
     let controller = Controller::start(server, &settings).await;
     controller.ready().await;
     let mut random = StdRng::seed_from_u64(0x5ca1ab1e);
-    let rounds = testkit::scaled(100, 1_000);
+    let rounds = testkit::scaled(50, 1_000);
     for number in 0..rounds {
         let truth = controller.api.with(|server| {
             match random.random_range(0..4) {

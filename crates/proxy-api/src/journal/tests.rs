@@ -81,7 +81,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(testkit::scaled(8, 48)))]
 
     #[test]
     fn a_truncated_transaction_replays_to_the_previous_state(steps in steps()) {

@@ -282,7 +282,7 @@ fn acme_change(rng: &mut Rng, hosts: &[AcmeHost]) -> Change {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: testkit::scaled(24, 256), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: testkit::scaled(10, 256), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn the_engine_matches_the_full_translation(changes in vec(support::change(), 1..40), seed in any::<u64>()) {

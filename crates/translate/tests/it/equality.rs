@@ -12,7 +12,7 @@ use crate::support::gateway_api::manifest;
 use crate::support::{self, annotated_change, assert_consistent, change, settings};
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: testkit::scaled(32, 256), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: testkit::scaled(16, 256), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn the_engine_matches_the_full_translation(

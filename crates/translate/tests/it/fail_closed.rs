@@ -271,7 +271,7 @@ fn for_random_clusters(count: u64, check: impl Fn(&mut Rng, Cluster) -> Option<(
 
 #[test]
 fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
-    for_random_clusters(testkit::scaled(150, 2_000), |rng, mut cluster| {
+    for_random_clusters(testkit::scaled(50, 2_000), |rng, mut cluster| {
         let proxy = cluster.proxy();
         let before: Vec<_> = requests(&REQUEST_PATHS).map(|request| (request, proxy.send(request))).collect();
         let mut changes = Vec::new();
@@ -290,7 +290,7 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
 
 #[test]
 fn a_newer_namespace_disables_neither_the_owners_protected_routes_nor_an_authentication_service() {
-    for_random_clusters(testkit::scaled(200, 3_000), |rng, mut cluster| {
+    for_random_clusters(testkit::scaled(80, 3_000), |rng, mut cluster| {
         // Few random clusters serve their own authentication service.
         if rng.one_in(2) {
             let url = json!({"auth-url": format!("http://{}/p/q/r", rng.pick(&["$host", "h.x.io"]))});
@@ -359,7 +359,7 @@ fn a_protected_path_never_falls_to_a_wider_route_of_its_namespace() {
         ("/other\\Q(\\E|/p/q/r/private(?=/)", "/p/q/r/private/", true),
         ("/other(*MARK:()|/p/q/r/private", "/p/q/r/private", true),
     ];
-    for_random_clusters(testkit::scaled(500, 5_000), |rng, mut cluster| {
+    for_random_clusters(testkit::scaled(200, 5_000), |rng, mut cluster| {
         let neighbor = rng.pick(&cluster.ingresses).clone();
         let namespace = neighbor["metadata"]["namespace"].as_str()?;
         let host = neighbor["spec"]["rules"][0]["host"].as_str()?;

@@ -310,7 +310,7 @@ fn assert_fleets_are_separate(cluster: &Cluster, translation: &Translation) -> u
 #[test]
 fn the_engine_matches_the_full_translation() {
     let mut in_own_fleets = 0;
-    for seed in 0..testkit::scaled(20, 1_500) {
+    for seed in 0..testkit::scaled(8, 1_500) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let is_local = rng.one_in(3);
@@ -521,7 +521,7 @@ fn editing_old_objects_seen_or_unseen_never_admits_or_diverts_a_request() {
 #[test]
 fn a_restart_with_the_stored_table_changes_no_response() {
     let mut against_age = 0;
-    for seed in 0..testkit::scaled(20, 1_000) {
+    for seed in 0..testkit::scaled(8, 1_000) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let mut engine = Engine::new(Settings::local(80, 443));

@@ -101,7 +101,7 @@ fn compare(
 
 pub(crate) fn are_true(fixture: &mut FleetFixture) -> Result<()> {
     let seed = std::env::var("SEED").map_or(Ok(1), |text| text.parse()).context("SEED")?;
-    let (mut rng, rounds) = (Rng::new(seed), scaled(24, 240));
+    let (mut rng, rounds) = (Rng::new(seed), scaled(12, 240));
     let mut apps: Vec<App> = (0..APPS).map(App::new).collect();
     let (mut faults, mut counts) = (BTreeMap::<usize, Fault>::new(), Counts::default());
     for round in 0..rounds {

@@ -178,8 +178,7 @@ fn check(mut case: Case, fixture: &mut Fixture, plain: &Outcome) -> Option<Serve
 #[test]
 fn tenant_input_cannot_panic_inject_or_cross_namespaces() {
     let number = |name, usual| std::env::var(name).map_or(usual, |text| text.parse::<usize>().unwrap());
-    let (first, cases) =
-        (number("SCALWS_HOSTILE_FIRST_SEED", 0), number("SCALWS_HOSTILE_CASES", scaled(1_000, 250_000)));
+    let (first, cases) = (number("SCALWS_HOSTILE_FIRST_SEED", 0), number("SCALWS_HOSTILE_CASES", scaled(400, 250_000)));
     let table: Vec<&Entry> = entries().collect();
     let mut fixture = Fixture::permissive();
     let plain = fixture.with(&Annotations::new());

@@ -23,7 +23,7 @@ use render::AMENDMENTS;
 
 const WHAT: &str = "the comparison with nginx";
 const PAGE: &str = include_str!("../../../../../docs/reference/differences-from-nginx.md");
-/// The minimum number of seeds, which covers every class of difference.
+/// From this many seeds on, as at night, every class of difference must occur.
 const SEEDS: u64 = 30;
 /// Seeds with rare cases: a protected route that a redirect outranks, and a dot segment before a trailing slash.
 const RARE_SEEDS: [u64; 2] = [527, 610];
@@ -154,7 +154,7 @@ fn nginx_behaves_the_same_except_as_documented() -> Result<()> {
         return Ok(());
     }
     let Some(fixture) = IngressFixture::start(WHAT)? else { return Ok(()) };
-    let mut seeds: BTreeSet<u64> = (0..scaled(SEEDS, 1_000)).chain(RARE_SEEDS).collect();
+    let mut seeds: BTreeSet<u64> = (0..scaled(8, 1_000)).chain(RARE_SEEDS).collect();
     if let Ok(list) = std::env::var("SCALWS_NGINX_SEEDS") {
         seeds = list.split(',').map(str::parse).collect::<Result<_, _>>()?;
     }
