@@ -11,17 +11,17 @@ fn bench(arguments: &[&str]) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn every_real_proxy_serves_every_change_of_the_replicas_benchmark() -> Result<()> {
-    if Network::new(true).is_none() {
-        testkit::not_run("bench replicas", "it needs root and iproute2");
-        return Ok(());
-    }
-    bench(&["replicas"])
-}
-
 mod nightly {
     use super::*;
+
+    #[test]
+    fn every_real_proxy_serves_every_change_of_the_replicas_benchmark() -> Result<()> {
+        if Network::new(true).is_none() {
+            testkit::not_run("bench replicas", "it needs root and iproute2");
+            return Ok(());
+        }
+        bench(&["replicas"])
+    }
 
     #[test]
     fn every_agent_acknowledges_every_change_of_the_combined_benchmark() -> Result<()> {

@@ -57,34 +57,6 @@ fn a_controller_restart_resends_nothing_to_current_agents() -> Result<()> {
 }
 
 #[test]
-fn memory_and_processor_time_are_measured() -> Result<()> {
-    let text = bench(&["footprint", "--short"])?;
-    for first in ["routes", "agents"] {
-        rows(&text, first)?;
-    }
-    Ok(())
-}
-
-#[test]
-fn http_routes_are_compared_with_the_binaries_of_a_baseline() -> Result<()> {
-    let controller = e2e::process::program("scalws-controller")?;
-    let baseline = format!("--baseline={}", controller.parent().context("no parent directory")?.display());
-    let text = bench(&["fleet", "--short", "--parts=cold", "--api=http-route", "--pairs=1", &baseline])?;
-    let (_, merged) = text.split_once("baseline → current").context("no comparison")?;
-    ensure!(rows(merged, "HTTPRoutes")?[0][0] == "50", "{merged}");
-    Ok(())
-}
-
-#[test]
-fn the_counts_benchmark_measures_every_stage() -> Result<()> {
-    let text = bench(&["counts", "--short"])?;
-    for stage in ["read", "translate", "publish", "encode", "apply"] {
-        ensure!(text.contains(&format!("| {stage} |")), "{stage} is missing");
-    }
-    Ok(())
-}
-
-#[test]
 fn a_benchmark_that_cannot_start_its_cluster_fails() -> Result<()> {
     let commands = [
         "combined --short",
@@ -105,6 +77,34 @@ fn a_benchmark_that_cannot_start_its_cluster_fails() -> Result<()> {
 
 mod nightly {
     use super::*;
+
+    #[test]
+    fn memory_and_processor_time_are_measured() -> Result<()> {
+        let text = bench(&["footprint", "--short"])?;
+        for first in ["routes", "agents"] {
+            rows(&text, first)?;
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn http_routes_are_compared_with_the_binaries_of_a_baseline() -> Result<()> {
+        let controller = e2e::process::program("scalws-controller")?;
+        let baseline = format!("--baseline={}", controller.parent().context("no parent directory")?.display());
+        let text = bench(&["fleet", "--short", "--parts=cold", "--api=http-route", "--pairs=1", &baseline])?;
+        let (_, merged) = text.split_once("baseline → current").context("no comparison")?;
+        ensure!(rows(merged, "HTTPRoutes")?[0][0] == "50", "{merged}");
+        Ok(())
+    }
+
+    #[test]
+    fn the_counts_benchmark_measures_every_stage() -> Result<()> {
+        let text = bench(&["counts", "--short"])?;
+        for stage in ["read", "translate", "publish", "encode", "apply"] {
+            ensure!(text.contains(&format!("| {stage} |")), "{stage} is missing");
+        }
+        Ok(())
+    }
 
     /// The benchmark fails unless the three proxies forward the same headers and complete every request.
     #[test]

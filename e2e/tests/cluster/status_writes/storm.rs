@@ -160,11 +160,13 @@ fn pass_a_backlog(fixture: &mut AuditFixture) -> Result<()> {
     Ok(())
 }
 
-/// A starved API server makes the leader miss Lease renewals. Each miss cancels the writes in flight, as a kill does.
-mod serial {
-    #[test]
-    fn each_transition_is_written_once_across_failovers() -> anyhow::Result<()> {
-        super::run()
+mod nightly {
+    /// A starved API server makes the leader miss Lease renewals. Each miss cancels the writes in flight, as a kill does.
+    mod serial {
+        #[test]
+        fn each_transition_is_written_once_across_failovers() -> anyhow::Result<()> {
+            super::super::run()
+        }
     }
 }
 

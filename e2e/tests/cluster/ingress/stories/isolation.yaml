@@ -132,6 +132,13 @@
     c.test/ => 503
   findings: [c Rejected]
 
+- story: Three hundred Ingresses.
+  of: [seed 6]
+  ingresses: {a: {at: <n>.h.test/, copies: 300}}
+  requests: |
+    0.h.test/ 299.h.test/ => a
+    300.h.test/ => 404
+
 - story: Ten thousand Ingresses.
   of: [seed 6]
   ingresses: {a: {at: <n>.h.test/, copies: 10000}}

@@ -20,6 +20,8 @@ const CATALOGUE: [(&str, usize); 3] = [("bug", 103), ("hazard", 15), ("seed", 9)
 /// Annotations that no response depends on. The only HTTP version is the default, and the tests of `scalwsd` cover
 /// buffering.
 const UNSEEN: [&str; 2] = ["proxy-http-version", "proxy-buffering"];
+/// The number of stories that run at once, each against its own controller.
+const CONTROLLERS: usize = 2;
 
 #[derive(Deserialize)]
 struct Written {
@@ -39,6 +41,17 @@ struct Story {
     /// Such as `bug 22 URL` and `seed 5`.
     of: Vec<String>,
     steps: Vec<Step>,
+}
+
+impl Story {
+    fn size(&self) -> usize {
+        self.steps.iter().map(Step::size).sum()
+    }
+
+    /// Returns whether only the nightly tier runs it.
+    fn is_large(&self) -> bool {
+        self.size() > 1_000
+    }
 }
 
 fn stories() -> Result<Vec<Story>> {
@@ -62,35 +75,44 @@ fn number(of: &str) -> &str {
     of.split_once(" https://").map_or(of, |(number, _)| number)
 }
 
-/// One story has 10,000 Ingresses, whose status takes an unoptimized build most of a core.
-mod serial {
-    use super::*;
+/// Runs stories in order against one controller. It moves this thread into a network namespace.
+fn run(stories: &[Story]) -> Result<()> {
+    ensure!(!stories.is_empty(), "there is no story to run");
+    let Some(fixture) = IngressFixture::start("the stories of Ingresses")? else { return Ok(()) };
 
-    #[test]
-    fn every_story_passes() -> Result<()> {
-        let mut stories = stories()?;
-        let wanted = std::env::var("SCALWS_STORY").unwrap_or_default();
-        stories.retain(|story| story.title.contains(&wanted));
-        ensure!(!stories.is_empty(), "no story has {wanted:?} in its title");
-        let Some(fixture) = IngressFixture::start("the stories of Ingresses")? else { return Ok(()) };
-        // The next story would have to wait for the removal of a large one.
-        stories.sort_by_key(|story| story.steps.iter().map(Step::size).sum::<usize>() > 1_000);
-        let (mut failed, mut requests) = (Vec::new(), 0);
-        for story in &stories {
-            let mut runner = Runner::new(&fixture, None);
-            if let Err(error) = runner.run(&story.steps) {
-                runner.faults.push(format!("{error:#}"));
-            }
-            requests += runner.clients.requests;
-            if !runner.faults.is_empty() {
-                failed.push(format!("{}\n    {}", story.title, runner.faults.join("\n    ")));
-            }
+    let mut failed = Vec::new();
+    let mut requests = 0;
+    for story in stories {
+        let mut runner = Runner::new(&fixture, None);
+        if let Err(error) = runner.run(&story.steps) {
+            runner.faults.push(format!("{error:#}"));
         }
-        eprintln!("{} of {} stories passed, with {requests} requests", stories.len() - failed.len(), stories.len());
-        ensure!(failed.is_empty(), "failed stories (select one with SCALWS_STORY=TEXT):\n{}", failed.join("\n"));
-        ensure!(!fixture.up.logs().contains("restarted "), "a process died:\n{}", fixture.up.logs());
-        Ok(())
+        requests += runner.clients.requests;
+        if !runner.faults.is_empty() {
+            failed.push(format!("{}\n    {}", story.title, runner.faults.join("\n    ")));
+        }
     }
+
+    eprintln!("{} of {} stories passed, with {requests} requests", stories.len() - failed.len(), stories.len());
+    ensure!(failed.is_empty(), "failed stories (select one with SCALWS_STORY=TEXT):\n{}", failed.join("\n"));
+    ensure!(!fixture.up.logs().contains("restarted "), "a process died:\n{}", fixture.up.logs());
+    Ok(())
+}
+
+#[test]
+fn every_story_passes() -> Result<()> {
+    let mut stories = stories()?;
+    let wanted = std::env::var("SCALWS_STORY").unwrap_or_default();
+    stories.retain(|story| if wanted.is_empty() { !story.is_large() } else { story.title.contains(&wanted) });
+    ensure!(!stories.is_empty(), "no story has {wanted:?} in its title");
+
+    let errors: Vec<_> = std::thread::scope(|scope| {
+        let parts = stories.chunks(stories.len().div_ceil(CONTROLLERS));
+        let threads: Vec<_> = parts.map(|part| scope.spawn(|| run(part))).collect();
+        threads.into_iter().filter_map(|thread| thread.join().unwrap().err()).collect()
+    });
+    ensure!(errors.is_empty(), "{}", errors.iter().map(|error| format!("{error:#}\n")).collect::<String>());
+    Ok(())
 }
 
 #[test]
@@ -110,26 +132,42 @@ fn every_bug_hazard_and_seed_has_a_story() -> Result<()> {
     Ok(())
 }
 
-/// A story covers an annotation only if removing the annotation changes a response.
-#[test]
-fn every_supported_annotation_has_a_story_that_fails_without_it() -> Result<()> {
-    let mut stories = stories()?;
-    stories.sort_by_key(|story| story.steps.iter().map(Step::size).sum::<usize>());
-    let Some(fixture) = IngressFixture::start("the stories without their annotations")? else { return Ok(()) };
-    let honoured: Vec<_> = entries().filter(|entry| matches!(entry.treatment, Treatment::Supported(_))).collect();
-    let mut idle = Vec::new();
-    'annotations: for name in honoured.iter().map(|entry| entry.name) {
-        for story in stories.iter().filter(|story| story.steps.iter().any(|step| step.shows(name))) {
-            let mut runner = Runner::new(&fixture, Some(name));
-            runner.run(&story.steps).with_context(|| format!("{}, without {name}", story.title))?;
-            if UNSEEN.contains(&name) || !runner.faults.is_empty() {
-                continue 'annotations;
-            }
+mod nightly {
+    use super::*;
+
+    /// The status of 10,000 Ingresses takes most of a core.
+    mod serial {
+        use super::*;
+
+        #[test]
+        fn every_large_story_passes() -> Result<()> {
+            let mut stories = stories()?;
+            stories.retain(Story::is_large);
+            run(&stories)
         }
-        idle.push(name);
     }
-    ensure!(idle.is_empty(), "no story shows what these do: {idle:?}");
-    let all = honoured.len();
-    eprintln!("all {all} supported annotations have a story; {} make it fail when removed", all - UNSEEN.len());
-    Ok(())
+
+    /// A story covers an annotation only if removing the annotation changes a response.
+    #[test]
+    fn every_supported_annotation_has_a_story_that_fails_without_it() -> Result<()> {
+        let mut stories = stories()?;
+        stories.sort_by_key(Story::size);
+        let Some(fixture) = IngressFixture::start("the stories without their annotations")? else { return Ok(()) };
+        let honoured: Vec<_> = entries().filter(|entry| matches!(entry.treatment, Treatment::Supported(_))).collect();
+        let mut idle = Vec::new();
+        'annotations: for name in honoured.iter().map(|entry| entry.name) {
+            for story in stories.iter().filter(|story| story.steps.iter().any(|step| step.shows(name))) {
+                let mut runner = Runner::new(&fixture, Some(name));
+                runner.run(&story.steps).with_context(|| format!("{}, without {name}", story.title))?;
+                if UNSEEN.contains(&name) || !runner.faults.is_empty() {
+                    continue 'annotations;
+                }
+            }
+            idle.push(name);
+        }
+        ensure!(idle.is_empty(), "no story shows what these do: {idle:?}");
+        let all = honoured.len();
+        eprintln!("all {all} supported annotations have a story; {} make it fail when removed", all - UNSEEN.len());
+        Ok(())
+    }
 }
