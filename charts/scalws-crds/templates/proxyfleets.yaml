@@ -161,6 +161,19 @@ spec:
                     self.exists_one(l, l.protocol == 'HTTPS')
                 - message: listener ports must be unique
                   rule: self.all(l, self.exists_one(m, m.port == l.port))
+              rollout:
+                description: How a change to `settings` reaches the proxies.
+                properties:
+                  strategy:
+                    description: >-
+                      Immediate applies a change to all proxies. Canary first tries it on a few, and
+                      rolls it back if their clients fail, which enough hostile clients can force. An
+                      edit of tenancy or blockedSourceRanges is never tried.
+                    enum:
+                    - Immediate
+                    - Canary
+                    type: string
+                type: object
               serviceName:
                 description: >-
                   The Service that exposes the proxies, in the namespace of the ProxyFleet. Its
@@ -807,8 +820,8 @@ spec:
                       rule: "false"
                   noAuthPaths:
                     description: >-
-                      Paths at or below these skip basic and external authentication
-                      (`no-auth-locations`).
+                      Paths at or below these skip authentication; for the default path, only GET and
+                      HEAD of an ACME token do (`no-auth-locations`).
                     items:
                       maxLength: 1024
                       pattern: ^/[!-~]*$
@@ -2171,8 +2184,8 @@ spec:
                       rule: "false"
                   noAuthPaths:
                     description: >-
-                      Paths at or below these skip basic and external authentication
-                      (`no-auth-locations`).
+                      Paths at or below these skip authentication; for the default path, only GET and
+                      HEAD of an ACME token do (`no-auth-locations`).
                     items:
                       maxLength: 1024
                       pattern: ^/[!-~]*$

@@ -318,6 +318,7 @@ metadata:
 spec:
   workload: {kind: Deployment, name: edge-default}
   serviceName: edge-default
+  rollout: {"strategy":"Immediate"}
   listeners:
   - {name: http, port: 8080, protocol: HTTP}
   - {name: https, port: 8443, protocol: HTTPS}

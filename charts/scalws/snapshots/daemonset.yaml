@@ -747,6 +747,7 @@ metadata:
 spec:
   workload: {kind: DaemonSet, name: scalws-default}
   serviceName: scalws-default
+  rollout: {"strategy":"Immediate"}
   addresses: ["192.0.2.1","edge.example.com"]
   listeners:
   - {name: http, port: 80, protocol: HTTP}

@@ -838,6 +838,7 @@ metadata:
 spec:
   workload: {kind: Deployment, name: scalws-default}
   serviceName: scalws-default
+  rollout: {"strategy":"Immediate"}
   listeners:
   - {name: http, port: 80, protocol: HTTP}
   - {name: https, port: 443, protocol: HTTPS}

@@ -1856,6 +1856,7 @@ metadata:
 spec:
   workload: {kind: Deployment, name: scalws-edge}
   serviceName: scalws-edge
+  rollout: {"strategy":"Immediate"}
   listeners:
   - {name: http, port: 8080, protocol: HTTP}
   - {name: https, port: 8443, protocol: HTTPS}
