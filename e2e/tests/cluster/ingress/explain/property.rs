@@ -53,7 +53,8 @@ const KINDS: [&str; 29] = [
 #[test]
 fn explain_agrees_with_the_proxy() -> Result<()> {
     let Some(fixture) = IngressFixture::start("explain against the proxy")? else { return Ok(()) };
-    let seeds = std::env::var("SCALWS_EXPLAIN_SEEDS").map_or(Ok(testkit::scaled(SEEDS / 2, SEEDS)), |count| count.parse())?;
+    let seeds =
+        std::env::var("SCALWS_EXPLAIN_SEEDS").map_or(Ok(testkit::scaled(SEEDS / 2, SEEDS)), |count| count.parse())?;
     let (base_objects, mut seen) = (random::base_objects(&fixture)?, BTreeMap::<String, usize>::new());
     let mut engine = Engine::new(Settings::local(80, 443));
     for seed in 0..seeds {
