@@ -1,5 +1,7 @@
 //! Estimates how much work an object is to translate, so that the controller can limit the size of a step (ADR 0016).
 
+use config::Anchoring;
+
 use crate::cluster::ClusterState;
 use crate::gateway::route;
 use crate::objects::{GatewayObjectSpec, Ingress, Object};
@@ -30,8 +32,9 @@ pub fn estimate_work(cluster: &ClusterState, object: &Object) -> u64 {
 }
 
 fn of_ingress(Ingress { metadata, spec }: &Ingress) -> u64 {
-    let of_text =
-        |text: &str| if text.contains(['(', '[', '{', '\\', '?', '*', '+', '|']) { cost::regex(text) } else { 0 };
+    let of_text = |text: &str| {
+        if text.contains(['(', '[', '{', '\\', '?', '*', '+', '|']) { cost::regex(Anchoring::Path, text) } else { 0 }
+    };
     let mut copies = 1;
     let mut bytes = 0;
     for (name, value) in metadata.annotations.iter() {

@@ -7,16 +7,15 @@
 use std::sync::atomic::{AtomicIsize, Ordering};
 
 use regex_automata::nfa::thompson::{NFA, State, Transition};
-use regex_automata::util::look::{Look, LookSet};
+use regex_automata::util::look::Look;
 use regex_automata::util::primitives::{SmallIndex, StateID};
 
 use crate::limits::MATCH_STEPS_MAX;
 
 /// The steps for starting a search, which allocates.
 const START_STEPS: usize = 32;
-/// The steps for an assertion, and for one that looks up a Unicode table.
+/// The steps for an assertion.
 const LOOK_STEPS: usize = 2;
-const UNICODE_LOOK_STEPS: usize = 24;
 /// A loop over one class is checked for an earlier visit at least this often, in bytes.
 const RUN_BYTES_MAX: usize = 64;
 const RUN_BYTES_PER_STEP: usize = 4;
@@ -106,13 +105,8 @@ enum Frame {
 }
 
 impl Automaton {
-    /// Returns the size of an automaton without its tables, in bytes.
-    pub(super) fn state_bytes(nfa: &NFA) -> usize {
-        size_of::<Automaton>() + nfa.memory_usage() + nfa.states().len() * size_of::<Branch>()
-    }
-
     /// Returns the size of the tables that [`Automaton::new`] builds, in bytes.
-    pub(super) fn table_bytes(nfa: &NFA) -> usize {
+    fn table_bytes(nfa: &NFA) -> usize {
         let widths = nfa.states().iter().map(|state| alternatives(state, &mut Default::default()).len().div_ceil(8));
         widths.sum::<usize>() * nfa.byte_classes().alphabet_len()
     }
@@ -209,8 +203,7 @@ impl Automaton {
                 }
                 State::Dense(dense) => dense.matches(text, at).map(|next| (next, at + 1)),
                 State::Look { look, next } => {
-                    let is_unicode = LookSet::singleton(*look).contains_word_unicode();
-                    steps.take(if is_unicode { UNICODE_LOOK_STEPS } else { LOOK_STEPS })?;
+                    steps.take(LOOK_STEPS)?;
                     self.nfa.look_matcher().matches(*look, text, at).then_some((*next, at))
                 }
                 State::Capture { next, slot, .. } => {

@@ -1,9 +1,12 @@
-//! Compiles every regex of a tenant or a fleet, and checks the cost of each stage before running it.
+//! Checks and compiles every regex of a tenant or a fleet.
+//!
+//! Parsing decides whether a regex is valid and how large it is, in time linear in its text. So the controller only
+//! checks regexes, and a proxy compiles those that a budget has admitted.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use regex_automata::nfa::thompson::{Compiler, Config, WhichCaptures};
 use regex_syntax::ast::parse::ParserBuilder;
@@ -18,20 +21,50 @@ use crate::limits::{MATCH_TEXT_BYTES_MAX, PATTERN_BYTES_MAX};
 /// How deep groups may nest.
 const NESTING_MAX: u32 = 64;
 
+/// The regexes that are in use. A resource that is loaded again, or copied to several hosts, compiles nothing.
+static IN_USE: Mutex<BTreeMap<Source, Weak<Compiled>>> = Mutex::new(BTreeMap::new());
+
+type Source = (Anchoring, Arc<str>);
+
+fn in_use() -> MutexGuard<'static, BTreeMap<Source, Weak<Compiled>>> {
+    IN_USE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// A compiled regex.
 ///
-/// It matches bytes, and its classes are ASCII-only unless it sets `(?u)`, as in nginx. `.` matches a newline, so that
-/// `%0A` cannot hide the rest of a decoded path.
+/// It matches bytes, and its classes are ASCII-only, as in nginx. `.` matches a newline, so that `%0A` cannot hide the
+/// rest of a decoded path.
 #[derive(Clone, Debug)]
-pub struct Pattern {
-    required: Arc<Automaton>,
+pub struct Pattern(Arc<Compiled>);
+
+#[derive(Debug)]
+struct Compiled {
+    source: Source,
+    required: Automaton,
     /// Matches what the negative lookaheads exclude.
-    excluded: Option<Arc<Automaton>>,
+    excluded: Option<Automaton>,
+    bytes: usize,
+}
+
+impl Drop for Compiled {
+    fn drop(&mut self) {
+        let mut all = in_use();
+        // Another thread may have compiled the same text meanwhile.
+        if all.get(&self.source).is_some_and(|known| known.strong_count() == 0) {
+            all.remove(&self.source);
+        }
+    }
+}
+
+/// A valid regex, with the alternatives for each automaton of [`Compiled`].
+struct Parsed {
+    required: Vec<Hir>,
+    excluded: Vec<Hir>,
     bytes: usize,
 }
 
 /// Where a regex must match.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Anchoring {
     /// At the start of a path. It has capture groups, and may have negative lookaheads after a literal prefix.
     Path,
@@ -41,7 +74,7 @@ pub enum Anchoring {
     Anywhere,
 }
 
-/// Compiles the regexes of one object within a combined limit, in the unit of [`Pattern::bytes`].
+/// Checks or compiles the regexes of one object within a combined limit, in the unit of [`Pattern::bytes`].
 #[derive(Debug)]
 pub struct PatternCompiler {
     limit: usize,
@@ -82,16 +115,43 @@ impl PatternCompiler {
         self.used
     }
 
-    /// Compiles a regex.
+    /// Returns the [`Pattern::bytes`] of a regex without compiling it.
     ///
     /// # Errors
     /// Fails if the regex is invalid or too large, or with [`PatternCompiler::FULL`].
+    pub fn check(&mut self, anchoring: Anchoring, text: &str) -> Result<usize, String> {
+        self.parse(anchoring, text).map(|parsed| parsed.bytes)
+    }
+
+    /// Compiles a regex, or shares an equal one that is in use.
+    ///
+    /// # Errors
+    /// Fails if [`PatternCompiler::check`] would.
     pub fn compile(&mut self, anchoring: Anchoring, text: &str) -> Result<Pattern, String> {
+        let source = (anchoring, Arc::from(text));
+        let known = in_use().get(&source).and_then(Weak::upgrade);
+        if let Some(known) = known {
+            self.pattern_limit = self.used + PATTERN_BYTES_MAX;
+            self.charge(text, known.bytes)?;
+            return Ok(Pattern(known));
+        }
+
+        let Parsed { required, excluded, bytes } = self.parse(anchoring, text)?;
+        let groups = if anchoring == Anchoring::Path { WhichCaptures::All } else { WhichCaptures::None };
+        let required = build(&required, groups)?;
+        let excluded = if excluded.is_empty() { None } else { Some(build(&excluded, WhichCaptures::None)?) };
+        let compiled = Arc::new(Compiled { source: source.clone(), required, excluded, bytes });
+        in_use().insert(source, Arc::downgrade(&compiled));
+        Ok(Pattern(compiled))
+    }
+
+    fn parse(&mut self, anchoring: Anchoring, text: &str) -> Result<Parsed, String> {
         if text.len() > MATCH_TEXT_BYTES_MAX {
             return Err(format!("the regex is longer than {MATCH_TEXT_BYTES_MAX} bytes"));
         }
         let before = self.used;
         self.pattern_limit = before + PATTERN_BYTES_MAX;
+
         let mut split = None;
         if anchoring == Anchoring::Path && text.contains("(?!") {
             self.charge(text, lookahead::parses(text) * text.len() * regex_cost::TEXT_BYTE)?;
@@ -100,54 +160,43 @@ impl PatternCompiler {
         // If the split fails, the parser reports why.
         let Split { required, excluded } =
             split.unwrap_or_else(|| Split { required: text.to_owned(), excluded: Vec::new() });
-        let groups = if anchoring == Anchoring::Path { WhichCaptures::All } else { WhichCaptures::None };
-        let required = self.build(text, &[required], anchoring, groups)?;
-        let excluded = (!excluded.is_empty()).then(|| self.build(text, &excluded, anchoring, WhichCaptures::None));
-        Ok(Pattern { required, excluded: excluded.transpose()?, bytes: self.used - before })
+
+        let required = self.parse_parts(text, &[required], anchoring)?;
+        let excluded = self.parse_parts(text, &excluded, anchoring)?;
+        Ok(Parsed { required, excluded, bytes: self.used - before })
     }
 
-    /// Builds an automaton that matches if any of `parts` does. Errors name `text`, which the parts are derived from.
-    #[expect(clippy::disallowed_methods, reason = "this is where regexes are compiled")]
-    fn build(
-        &mut self,
-        text: &str,
-        parts: &[String],
-        anchoring: Anchoring,
-        groups: WhichCaptures,
-    ) -> Result<Arc<Automaton>, String> {
+    /// Parses the alternatives of one automaton. Errors name `text`, which the `parts` are derived from.
+    #[expect(clippy::disallowed_methods, reason = "this is where regexes are parsed")]
+    fn parse_parts(&mut self, text: &str, parts: &[String], anchoring: Anchoring) -> Result<Vec<Hir>, String> {
         let invalid = |why: &dyn Display| format!("regex {text:?} does not parse: {why}");
-        let before = self.used;
         let mut hirs = Vec::new();
         for part in parts {
             self.charge(text, regex_cost::AUTOMATON + part.len() * regex_cost::TEXT_BYTE)?;
             let ast = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(part);
             let ast = ast.map_err(|error| invalid(error.kind()))?;
-            self.charge(text, regex_cost::of_translation(&ast))?;
+
+            let cost = regex_cost::of_translation(&ast).map_err(|why| format!("regex {text:?} {why}"))?;
+            self.charge(text, cost)?;
             let mut translator = TranslatorBuilder::new().unicode(false).utf8(false).dot_matches_new_line(true).build();
             let hir = translator.translate(part, &ast).map_err(|error| invalid(error.kind()))?;
+
             // Anchors are added after parsing so that the pattern cannot escape them.
-            let hir = match anchoring {
+            hirs.push(match anchoring {
                 Anchoring::Path => Hir::concat(vec![Hir::look(Look::Start), hir]),
                 Anchoring::Value => Hir::concat(vec![Hir::look(Look::Start), hir, Hir::look(Look::End)]),
                 Anchoring::Anywhere => without_optional_start(hir),
-            };
-            self.charge(text, regex_cost::of_nfa(&hir))?;
-            hirs.push(hir);
+            });
         }
-        let nfa =
-            Compiler::new().configure(Config::new().utf8(false).which_captures(groups)).build_many_from_hir(&hirs);
-        let nfa = nfa.map_err(|error| invalid(&error))?;
-        // The estimate can be too low for a Unicode class with unusual ranges.
-        let excess = Automaton::state_bytes(&nfa).saturating_sub(self.used - before);
-        self.charge(text, excess + Automaton::table_bytes(&nfa))?;
-        Ok(Arc::new(Automaton::new(nfa)))
+        self.charge(text, regex_cost::of_automaton(&hirs))?;
+        Ok(hirs)
     }
 
     /// Admits the next stage of compiling `text`.
     fn charge(&mut self, text: &str, cost: usize) -> Result<(), String> {
         let used = self.used.saturating_add(cost);
         if used > self.pattern_limit {
-            let fix = "use `+` instead of large counts such as `{1000}`, and remove `(?u)`";
+            let fix = "use `+` instead of large counts such as `{1000}`";
             let limit = PATTERN_BYTES_MAX >> 10;
             return Err(format!("regex {text:?} is too large to compile within {limit} KiB; {fix}"));
         }
@@ -158,6 +207,14 @@ impl PatternCompiler {
         self.used = used;
         Ok(())
     }
+}
+
+/// Builds an automaton that matches if any of `alternatives` does.
+#[expect(clippy::disallowed_methods, reason = "this is where regexes are compiled")]
+fn build(alternatives: &[Hir], groups: WhichCaptures) -> Result<Automaton, String> {
+    let config = Config::new().utf8(false).which_captures(groups);
+    let nfa = Compiler::new().configure(config).build_many_from_hir(alternatives);
+    nfa.map(Automaton::new).map_err(|error| format!("the regex does not compile: {error}"))
 }
 
 /// Removes a leading `.*` or the like, which cannot change whether an unanchored regex matches. In a list such as
@@ -185,37 +242,25 @@ impl Pattern {
     }
 
     /// Compiles a single regex with [`Anchoring::Anywhere`].
-    ///
-    /// The regex of an annotation is copied to every host or path, so equal texts share one automaton.
     pub fn anywhere(text: &str) -> Result<Pattern, String> {
-        static COMPILED: Mutex<BTreeMap<String, Pattern>> = Mutex::new(BTreeMap::new());
-        let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(pattern) = compiled.get(text) {
-            return Ok(pattern.clone());
-        }
-        let pattern = PatternCompiler::new(PATTERN_BYTES_MAX).compile(Anchoring::Anywhere, text)?;
-        compiled.retain(|_, other| Arc::strong_count(&other.required) > 1);
-        compiled.insert(text.to_owned(), pattern.clone());
-        Ok(pattern)
+        PatternCompiler::new(PATTERN_BYTES_MAX).compile(Anchoring::Anywhere, text)
+    }
+
+    /// Fails if [`Pattern::anywhere`] would, without compiling the regex.
+    pub fn check_anywhere(text: &str) -> Result<(), String> {
+        PatternCompiler::new(PATTERN_BYTES_MAX).check(Anchoring::Anywhere, text).map(drop)
     }
 
     /// Returns an upper bound of the memory in bytes, which also counts the time to compile the regex. Searches add
     /// nothing that outlives them.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.0.bytes
     }
 
-    /// Returns an upper bound of [`Pattern::bytes`], or of the work that rejects the regex. It only parses `text`.
-    #[expect(clippy::disallowed_methods, reason = "parsing takes linear time, and nothing is compiled")]
-    pub fn estimate(text: &str) -> usize {
-        // Each lookahead is compiled with a copy of the text before it.
-        let copies = 1 + 2 * text.matches("(?!").count();
-        let ast = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(&text.replace("(?!", "(?:"));
-        let Some(later) = ast.map_or(Some(0), |ast| regex_cost::after_parsing(&ast, text.len())) else {
-            return PATTERN_BYTES_MAX;
-        };
-        let parsing = 2 * regex_cost::AUTOMATON + text.len() * regex_cost::TEXT_BYTE;
-        later.saturating_add(parsing).saturating_mul(copies).min(PATTERN_BYTES_MAX)
+    /// Returns [`Pattern::bytes`], or the work that rejects the regex. It only parses `text`.
+    pub fn estimate(anchoring: Anchoring, text: &str) -> usize {
+        let mut compiler = PatternCompiler::new(PATTERN_BYTES_MAX);
+        compiler.check(anchoring, text).unwrap_or(compiler.used)
     }
 
     /// Returns whether the regex matches `text`.
@@ -225,23 +270,23 @@ impl Pattern {
 
     /// Returns whether a negative lookahead rules out `text`.
     pub fn excludes(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search(Case::Sensitive, text, &mut [], budget))
+        self.0.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search(Case::Sensitive, text, &mut [], budget))
     }
 
     /// Like [`Pattern::is_match`], but may ignore case outside the lookaheads.
     pub fn is_match_in(&self, case: Case, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        Ok(self.required.search(case, text, &mut [], budget)? && !self.excludes(text, budget)?)
+        Ok(self.0.required.search(case, text, &mut [], budget)? && !self.excludes(text, budget)?)
     }
 
     /// Like [`Pattern::excludes`], but ignores ASCII case.
     pub fn excludes_in_any_case(&self, text: &[u8], budget: &MatchBudget) -> Result<bool, OverBudget> {
-        self.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search(Case::Ignored, text, &mut [], budget))
+        self.0.excluded.as_ref().map_or(Ok(false), |excluded| excluded.search(Case::Ignored, text, &mut [], budget))
     }
 
     /// Returns the capture groups for a `path` that matches.
     pub fn captures(&self, path: impl AsRef<[u8]>, budget: &MatchBudget) -> Result<Captures, OverBudget> {
-        let mut slots = vec![None; self.required.slots()];
-        self.required.search(Case::Sensitive, path.as_ref(), &mut slots, budget)?;
+        let mut slots = vec![None; self.0.required.slots()];
+        self.0.required.search(Case::Sensitive, path.as_ref(), &mut slots, budget)?;
         Ok(Captures(slots.chunks_exact(2).map(|ends| Some(ends[0]? as usize..ends[1]? as usize)).collect()))
     }
 }

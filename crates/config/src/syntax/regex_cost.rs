@@ -3,12 +3,8 @@
 //! Costs are in bytes. Work that leaves nothing behind counts as the memory that takes as long to build, so one limit
 //! bounds both time and memory.
 
-use std::convert::Infallible;
-
-use regex_syntax::ast::{
-    self, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Flags, RepetitionKind, RepetitionRange, Visitor,
-};
-use regex_syntax::hir::{Class, Hir, HirKind};
+use regex_syntax::ast::{self, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Visitor};
+use regex_syntax::hir::{Class, Hir, HirKind, Look};
 
 /// The parts of an automaton that do not depend on the regex.
 pub(super) const AUTOMATON: usize = 1536;
@@ -19,145 +15,113 @@ const NODE: usize = 20;
 const NODE_PER_LEVEL: usize = 2;
 /// Merging one item into a class.
 const CLASS_ITEM: usize = 64;
-/// With `(?u)`, a class can have thousands of ranges, which are sorted again for each literal or item.
-const UNICODE_FACTOR: usize = 32;
-/// Loading a table such as `\pL`.
-const UNICODE_TABLE: usize = 32 << 10;
-/// Case folding a Unicode class, which visits each of up to 1.1 million code points.
-const UNICODE_FOLD: usize = 768 << 10;
 /// One state of the NFA, and one more range of a class.
 const STATE: usize = 40;
 const RANGE: usize = 8;
-/// A Unicode class, and one of its ranges, which becomes several sequences of UTF-8.
-const UNICODE_CLASS: usize = 768;
-const UNICODE_RANGE: usize = 96;
+/// One range of a class of characters, such as the one that replaces `ä|ö`. It becomes several sequences of UTF-8.
+const CHARACTER_RANGE: usize = 768;
 
 /// Returns the cost of translating a syntax tree, which includes case folding and class operations.
-pub(super) fn of_translation(ast: &Ast) -> usize {
-    let Ok(translation) = ast::visit(ast, Translation::default());
-    translation.cost
+///
+/// Fails for `(?u)`, which nginx does not have either. Folding the case of one Unicode class takes milliseconds.
+pub(super) fn of_translation(ast: &Ast) -> Result<usize, &'static str> {
+    ast::visit(ast, Translation { cost: 0, depth: 0 })
 }
 
-/// A flag counts from where it is first set to the end of the regex, which errs toward a higher cost.
-#[derive(Default)]
 struct Translation {
     cost: usize,
     depth: usize,
-    unicode: bool,
-    any_case: bool,
-}
-
-impl Translation {
-    fn set(&mut self, flags: &Flags) {
-        self.any_case |= flags.flag_state(Flag::CaseInsensitive) == Some(true);
-        if !self.unicode && flags.flag_state(Flag::Unicode) == Some(true) {
-            self.unicode = true;
-            self.cost += UNICODE_TABLE;
-        }
-    }
-
-    fn add(&mut self, cost: usize) {
-        self.cost += if self.unicode { cost * UNICODE_FACTOR } else { cost };
-    }
-
-    fn add_classes(&mut self, tables: usize, folds: usize) {
-        self.add(CLASS_ITEM);
-        if self.unicode {
-            self.cost += tables * UNICODE_TABLE + if self.any_case { folds * UNICODE_FOLD } else { 0 };
-        }
-    }
 }
 
 impl Visitor for Translation {
-    type Output = Translation;
-    type Err = Infallible;
+    type Output = usize;
+    type Err = &'static str;
 
-    fn finish(self) -> Result<Translation, Infallible> {
-        Ok(self)
+    fn finish(self) -> Result<usize, Self::Err> {
+        Ok(self.cost)
     }
 
-    fn visit_pre(&mut self, ast: &Ast) -> Result<(), Infallible> {
-        self.add(NODE + NODE_PER_LEVEL * self.depth);
+    fn visit_pre(&mut self, ast: &Ast) -> Result<(), Self::Err> {
+        let flags = match ast {
+            Ast::Flags(set) => Some(&set.flags),
+            Ast::Group(group) => group.flags(),
+            _ => None,
+        };
+        if flags.is_some_and(|flags| flags.flag_state(Flag::Unicode) == Some(true)) {
+            return Err("has the flag `u`, but regexes match bytes; remove the flag");
+        }
+
+        self.cost += NODE + NODE_PER_LEVEL * self.depth;
         self.depth += 1;
-        match ast {
-            Ast::Flags(set) => self.set(&set.flags),
-            Ast::Group(group) => group.flags().into_iter().for_each(|flags| self.set(flags)),
-            Ast::ClassPerl(_) => self.add_classes(1, 0),
-            Ast::ClassUnicode(_) => self.add_classes(1, 1),
-            Ast::ClassBracketed(_) => self.add_classes(0, 1),
-            _ => {}
+        if matches!(ast, Ast::ClassPerl(_) | Ast::ClassBracketed(_)) {
+            self.cost += CLASS_ITEM;
         }
         Ok(())
     }
 
-    fn visit_post(&mut self, _: &Ast) -> Result<(), Infallible> {
+    fn visit_post(&mut self, _: &Ast) -> Result<(), Self::Err> {
         self.depth -= 1;
         Ok(())
     }
 
-    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Infallible> {
-        match item {
-            ClassSetItem::Perl(_) | ClassSetItem::Ascii(_) => self.add_classes(1, 0),
-            ClassSetItem::Unicode(_) => self.add_classes(1, 1),
-            ClassSetItem::Bracketed(_) => self.add_classes(0, 1),
-            _ => self.add(NODE),
-        }
+    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Self::Err> {
+        let is_class = matches!(item, ClassSetItem::Perl(_) | ClassSetItem::Ascii(_) | ClassSetItem::Bracketed(_));
+        self.cost += if is_class { CLASS_ITEM } else { NODE };
         Ok(())
     }
 
-    fn visit_class_set_binary_op_pre(&mut self, _: &ClassSetBinaryOp) -> Result<(), Infallible> {
-        self.add_classes(0, 2);
+    fn visit_class_set_binary_op_pre(&mut self, _: &ClassSetBinaryOp) -> Result<(), Self::Err> {
+        self.cost += CLASS_ITEM;
         Ok(())
     }
 }
 
-/// Returns the cost of building the NFA, in which counted repetitions are expanded. The parser limits the depth.
-pub(super) fn of_nfa(hir: &Hir) -> usize {
-    let sum = |parts: &[Hir]| parts.iter().map(of_nfa).fold(0, usize::saturating_add);
+/// Returns the cost of building one automaton for all of `alternatives`.
+pub(super) fn of_automaton(alternatives: &[Hir]) -> usize {
+    let mut boundaries = [false; 257];
+    for hir in alternatives {
+        mark_byte_classes(hir, &mut boundaries);
+    }
+    // Each branch has a table with an entry for each class of bytes, and one for the end of the text.
+    let branch = STATE + 2 + boundaries.iter().filter(|is_boundary| **is_boundary).count();
+    alternatives.iter().map(|hir| of_states(hir, branch)).fold(0, usize::saturating_add)
+}
+
+/// Marks each byte that the regex may treat differently from the one before. The parser limits the depth.
+fn mark_byte_classes(hir: &Hir, boundaries: &mut [bool; 257]) {
+    let mut mark = |first: u8, last: u8| {
+        boundaries[usize::from(first)] = true;
+        boundaries[usize::from(last) + 1] = true;
+    };
+    match hir.kind() {
+        HirKind::Literal(literal) => literal.0.iter().for_each(|byte| mark(*byte, *byte)),
+        HirKind::Class(Class::Bytes(class)) => class.iter().for_each(|range| mark(range.start(), range.end())),
+        HirKind::Class(Class::Unicode(class)) => match class.to_byte_class() {
+            Some(ascii) => ascii.iter().for_each(|range| mark(range.start(), range.end())),
+            None => boundaries.fill(true),
+        },
+        HirKind::Look(Look::Start | Look::End) => {}
+        HirKind::Look(_) => b"\n\r09AZ_az".iter().for_each(|byte| mark(*byte, *byte)),
+        other => other.subs().iter().for_each(|sub| mark_byte_classes(sub, boundaries)),
+    }
+}
+
+/// Returns the cost of the states of the NFA, in which counted repetitions are expanded.
+fn of_states(hir: &Hir, branch: usize) -> usize {
+    let of_subs = hir.kind().subs().iter().map(|sub| of_states(sub, branch)).fold(0, usize::saturating_add);
     match hir.kind() {
         HirKind::Empty | HirKind::Look(_) => STATE,
         HirKind::Literal(literal) => STATE * literal.0.len(),
         HirKind::Class(Class::Bytes(class)) => STATE + RANGE * class.ranges().len(),
         HirKind::Class(Class::Unicode(class)) if class.is_ascii() => STATE + RANGE * class.ranges().len(),
-        HirKind::Class(Class::Unicode(class)) => UNICODE_CLASS + UNICODE_RANGE * class.ranges().len(),
-        HirKind::Capture(group) => {
-            of_nfa(&group.sub).saturating_add(3 * STATE + group.name.as_deref().map_or(0, str::len))
-        }
-        HirKind::Concat(parts) => sum(parts),
-        HirKind::Alternation(parts) => sum(parts).saturating_add(STATE * parts.len()),
+        HirKind::Class(Class::Unicode(class)) => CHARACTER_RANGE * class.ranges().len(),
+        HirKind::Capture(group) => of_subs.saturating_add(3 * STATE + group.name.as_deref().map_or(0, str::len)),
+        HirKind::Concat(_) => of_subs,
+        HirKind::Alternation(parts) => of_subs.saturating_add(STATE + branch * (parts.len() - 1)),
         HirKind::Repetition(repetition) => {
             let copies = repetition.max.unwrap_or(repetition.min).max(1) as usize;
             let branches = repetition.max.map_or(2, |max| max.saturating_sub(repetition.min)) as usize;
-            of_nfa(&repetition.sub).saturating_mul(copies).saturating_add(branches.saturating_mul(STATE))
+            of_subs.saturating_mul(copies).saturating_add(branches.saturating_mul(branch))
         }
-    }
-}
-
-/// Returns an upper bound of the cost of all stages after parsing `length` bytes, or `None` with Unicode classes.
-pub(super) fn after_parsing(ast: &Ast, length: usize) -> Option<usize> {
-    let Ok(translation) = ast::visit(ast, Translation::default());
-    // Each branch has a table with an entry for each class of bytes.
-    let branch = STATE + (16 + 2 * length).min(257);
-    (!translation.unicode).then(|| of_states(ast, branch).saturating_add(translation.cost))
-}
-
-/// Like [`of_nfa`], without the simplifications of the translation.
-fn of_states(ast: &Ast, branch: usize) -> usize {
-    let sum = |parts: &[Ast]| parts.iter().map(|part| of_states(part, branch)).fold(0, usize::saturating_add);
-    match ast {
-        Ast::Group(group) => of_states(&group.ast, branch).saturating_add(3 * STATE),
-        Ast::Concat(concat) => sum(&concat.asts),
-        Ast::Alternation(alternation) => sum(&alternation.asts).saturating_add(branch * alternation.asts.len()),
-        Ast::Repetition(repetition) => {
-            let (copies, branches) = match repetition.op.kind {
-                RepetitionKind::Range(RepetitionRange::Exactly(count)) => (count, 0),
-                RepetitionKind::Range(RepetitionRange::AtLeast(min)) => (min, 2),
-                RepetitionKind::Range(RepetitionRange::Bounded(min, max)) => (max, max.saturating_sub(min)),
-                _ => (1, 2),
-            };
-            let states = of_states(&repetition.ast, branch).saturating_mul(copies.max(1) as usize);
-            states.saturating_add(branch.saturating_mul(branches as usize))
-        }
-        _ => STATE + 3 * RANGE * (ast.span().end.offset - ast.span().start.offset),
     }
 }

@@ -49,7 +49,7 @@ fn check_test(test: &RuleTest, patterns: &mut PatternCompiler) -> Checked {
             let is_unmatchable = matches!(test, RuleTest::Path(_)) && !text.starts_with('/');
             must(!is_unmatchable, &format!("the path {text:?} does not start with '/'"))
         }
-        TextMatch::Regex(text) => patterns.compile(Anchoring::Anywhere, text).map(drop),
+        TextMatch::Regex(text) => patterns.check(Anchoring::Anywhere, text).map(drop),
     })
 }
 

@@ -32,28 +32,8 @@ fn regex(atoms: &'static [&'static str], counts: &'static [&'static str]) -> imp
 
 fn ordinary_regex() -> impl Strategy<Value = String> {
     let atoms = &[
-        "",
-        "a",
-        "b",
-        "ab",
-        "/",
-        "é",
-        ".",
-        ".*",
-        ".*?",
-        "a+",
-        "b?",
-        "[^/]+",
-        "[ab]*",
-        r"\w",
-        r"\b",
-        r"\B",
-        "^",
-        "$",
-        "(?m:$)",
-        "(?u:.)",
-        "(?u:[^a]+)",
-        r"(?u:\b)",
+        "", "a", "b", "ab", "/", "é", ".", ".*", ".*?", "a+", "b?", "[^/]+", "[ab]*", r"\w", r"\b", r"\B", "^", "$",
+        "(?m:$)", "é|ü",
     ];
     regex(atoms, &["", "", "*", "+", "?", "*?", "+?", "??", "{2}", "{0,3}", "{2,}", "{0}"])
 }
@@ -97,7 +77,8 @@ fn assert_bounded(anchoring: Anchoring, regex: &str) -> usize {
     let mut pattern = None;
     let compiling = allocation_counter::measure(|| pattern = compiler.compile(anchoring, regex).ok());
     let size = compiler.used();
-    assert!(size <= Pattern::estimate(regex), "{size} bytes, estimated {} for {regex}", Pattern::estimate(regex));
+    assert_eq!(Pattern::estimate(anchoring, regex), size, "{regex}");
+    assert_eq!(PatternCompiler::new(usize::MAX).check(anchoring, regex).is_ok(), pattern.is_some(), "{regex}");
     assert!(size <= PATTERN_BYTES_MAX);
     assert!(compiling.bytes_max < 8 << 20, "{compiling:?} for {regex}");
     assert!(compiling.count_total as usize <= 64 + size / 4, "{compiling:?} for {size} bytes of {regex}");
@@ -123,9 +104,8 @@ proptest! {
 
 proptest! {
     #[test]
-    fn the_estimate_is_an_upper_bound_that_does_not_overcharge_ordinary_regexes(regex in ordinary_regex()) {
-        let size = assert_bounded(Anchoring::Path, &regex);
-        prop_assert!(regex.contains("(?u") || Pattern::estimate(&regex) <= 8 * size, "{size} bytes");
+    fn parsing_finds_an_upper_bound_of_the_memory(regex in ordinary_regex()) {
+        assert_bounded(Anchoring::Path, &regex);
     }
 }
 
@@ -139,7 +119,8 @@ fn costly_regexes_stay_within_their_size() {
         format!("(?i)/{}{}", "a".repeat(300), "(?!a)".repeat(16)),
         format!("(?:{}b|{}c){{3}}", "a".repeat(1_000), "b".repeat(1_000)),
         ".{0,9000}[^a]".to_owned(),
-        r"(?u)\w{3}.{99}".to_owned(),
+        "(?:é|ü|中|😀){0,99}".to_owned(),
+        "acegikmoqsuwyACEGIKMOQSUWY02468.{0,5000}".to_owned(),
         "a".to_owned(),
     ] {
         assert!(compile(Anchoring::Path, &regex).is_ok(), "{regex}");
@@ -161,7 +142,8 @@ fn costly_regexes_are_rejected_before_the_work_is_done() {
     ] {
         let mut error = String::new();
         let work = allocation_counter::measure(|| error = compile(Anchoring::Anywhere, &regex).unwrap_err());
-        assert!(error.contains("too large to compile"), "{error}");
+        let cause = if regex.contains('u') { "has the flag `u`" } else { "too large to compile" };
+        assert!(error.contains(cause), "{error}");
         // Folding one class allocates more than this.
         assert!(work.bytes_max < 48 << 10, "{work:?} for {regex}");
     }
@@ -170,9 +152,7 @@ fn costly_regexes_are_rejected_before_the_work_is_done() {
 #[test]
 fn work_without_a_result_counts_toward_the_limit_of_an_object() {
     let long = "a".repeat(4_000);
-    for regex in
-        [r"(?iu)[\s\S]{0}".to_owned(), format!("(?:{long}){{0}}"), format!("{long}("), format!("{long}{{99999}}")]
-    {
+    for regex in [format!("{long}(?u)"), format!("(?:{long}){{0}}"), format!("{long}("), format!("{long}{{99999}}")] {
         let mut compiler = PatternCompiler::new(4 << 20);
         let is_full = |result: Result<Pattern, String>| result.is_err_and(|why| why == PatternCompiler::FULL);
         assert!((0..100).any(|_| is_full(compiler.compile(Anchoring::Path, &regex))), "{regex}");
@@ -181,12 +161,21 @@ fn work_without_a_result_counts_toward_the_limit_of_an_object() {
 }
 
 #[test]
-fn copies_of_the_regex_of_an_annotation_share_their_memory() {
-    let mut copies = Vec::new();
-    let memory = allocation_counter::measure(|| {
-        copies = (0..100).map(|_| Pattern::anywhere("CN=.{9000}").unwrap()).collect();
-    });
-    assert!((memory.bytes_total as usize) < 10 * copies[0].bytes(), "{memory:?}");
+fn a_regex_is_compiled_once_while_it_is_in_use_and_never_by_a_check() {
+    const REGEX: &str = "CN=.{9000}";
+    for anchoring in [Anchoring::Path, Anchoring::Value, Anchoring::Anywhere] {
+        let checking = allocation_counter::measure(|| assert!(Pattern::estimate(anchoring, REGEX) > 256 << 10));
+        assert!(checking.bytes_total < 16 << 10, "{checking:?}");
+
+        let all = allocation_counter::measure(|| {
+            let first = compile(anchoring, REGEX).unwrap();
+            let again = allocation_counter::measure(|| drop(compile(anchoring, REGEX).unwrap()));
+            assert!(again.bytes_total < 1 << 10, "{again:?}");
+            let shared = PatternCompiler::new(first.bytes() - 1).compile(anchoring, REGEX);
+            assert_eq!(shared.unwrap_err(), PatternCompiler::FULL);
+        });
+        assert!(all.bytes_current < 4 << 10, "{all:?}");
+    }
 }
 
 #[test]
@@ -265,12 +254,8 @@ mod nightly {
             r"\w",
             "[^a]",
             "[acegikmoqsuwy]",
-            "(?u)",
             "(?i)",
-            r"(?u:\w)",
-            r"(?u:\pL)",
-            "(?iu:k)",
-            r"(?iu:[\s\S])",
+            "é|ü|😀",
             r"[\w--b]",
             "(?!b)",
         ];

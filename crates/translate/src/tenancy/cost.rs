@@ -3,6 +3,8 @@
 //! The constants follow the measurements in `docs/performance.md`, and `tests/it/costliest` searches for objects that
 //! exceed them.
 
+use config::Anchoring;
+
 use crate::cluster::ClusterState;
 use crate::objects::{
     DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId, ObjectKind, RoutePolicySpec, json_len,
@@ -37,8 +39,8 @@ pub(crate) fn json(value: &impl serde::Serialize) -> u64 {
 }
 
 /// Returns the cost of a regex in a proxy, without compiling it.
-pub(crate) fn regex(pattern: &str) -> u64 {
-    config::Pattern::estimate(pattern) as u64
+pub(crate) fn regex(anchoring: Anchoring, pattern: &str) -> u64 {
+    config::Pattern::estimate(anchoring, pattern) as u64
 }
 
 /// Returns the cost of the regexes of a policy, which is also the most work that compiling them can take.
@@ -47,7 +49,7 @@ pub(crate) fn policy_regexes(spec: &RoutePolicySpec) -> u64 {
     for condition in spec.rules.iter().flat_map(|rule| &rule.when) {
         let of_texts = condition.path.iter().chain(&condition.host).flat_map(|values| &values.regex);
         let patterns = of_texts.chain(condition.header.iter().flat_map(|header| &header.regex));
-        bytes += patterns.map(|pattern| regex(pattern)).sum::<u64>();
+        bytes += patterns.map(|pattern| regex(Anchoring::Anywhere, pattern)).sum::<u64>();
     }
     bytes.min(config::limits::POLICY_PATTERN_BYTES_MAX as u64)
 }

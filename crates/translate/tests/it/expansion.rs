@@ -234,7 +234,7 @@ fn an_oversized_route_keeps_its_paths_but_neither_its_regexes_nor_its_body() {
     let large = [json!({"matches": many[0]["matches"], "filters": filters})];
     assert_eq!(route_fragments(1, &large), (200, 0, false, prefix("/app/0")));
 
-    let header = |i| json!({"name": format!("h{i}"), "type": "RegularExpression", "value": "(?u)\\w{9}"});
+    let header = |i| json!({"name": format!("h{i}"), "type": "RegularExpression", "value": "\\w{9000}"});
     let regexes = |count| [json!({"matches": [{"headers": (0..count).map(header).collect::<Vec<_>>()}]})];
     assert_eq!(route_fragments(1, &regexes(2)), (1, 2, true, prefix("/")));
     assert_eq!(route_fragments(64, &regexes(2)), (64, 0, false, prefix("/")));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use config::Anchoring;
 use config::limits::MATCHES_MAX;
 use gateway_types::{ParentReference, ValueMatch};
 
@@ -104,7 +105,7 @@ fn of_rule(rule: &RuleSpec<'_>) -> u64 {
 
 fn of_match(spec: MatchSpec<'_>) -> u64 {
     let of_text = |kind: Option<&str>, text: Option<&str>| match (kind, text) {
-        (Some("RegularExpression"), Some(pattern)) => cost::regex(pattern),
+        (Some("RegularExpression"), Some(pattern)) => cost::regex(Anchoring::Path, pattern),
         _ => cost::text(text.map_or(0, str::len)),
     };
     let of_values = |values: &[ValueMatch]| {
@@ -121,7 +122,7 @@ fn of_match(spec: MatchSpec<'_>) -> u64 {
                 let kind = method.kind.as_deref();
                 let has_service = method.service.as_ref().is_some_and(|service| !service.is_empty());
                 match (kind.unwrap_or("Exact"), &method.method) {
-                    ("Exact", Some(name)) if !has_service => cost::regex(&method_of_any_service(name)),
+                    ("Exact", Some(name)) if !has_service => cost::regex(Anchoring::Path, &method_of_any_service(name)),
                     _ => of_text(kind, method.service.as_deref()) + of_text(kind, method.method.as_deref()),
                 }
             });

@@ -19,7 +19,7 @@ const PREFIX: u32 = 1;
 const REGEX: u32 = 2;
 const EXACT: u32 = 3;
 
-/// The limit of the regexes of a route, which also bounds the time to compile them.
+/// The limit of the regexes of a route, which also bounds the time to parse them.
 const REGEX_BYTES_MAX: usize = 4 << 20;
 
 /// The claims of a route, which are the same for all of its parents.
@@ -91,7 +91,7 @@ impl Builder<'_> {
     }
 
     fn check_regex(&mut self, anchoring: Anchoring, text: &str) -> Result<(), String> {
-        self.patterns.as_mut().map_or(Ok(()), |patterns| patterns.compile(anchoring, text).map(drop))
+        self.patterns.as_mut().map_or(Ok(()), |patterns| patterns.check(anchoring, text).map(drop))
     }
 
     fn http(&mut self, spec: &HttpMatch) -> Vec<u32> {

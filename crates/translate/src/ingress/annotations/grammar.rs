@@ -275,8 +275,8 @@ fn origins(text: &str) -> Read<Vec<String>> {
 
 fn regex(text: &str) -> Read<String> {
     let text = line(text)?;
-    Pattern::anywhere(text)
-        .map(|_| text.to_owned())
+    Pattern::check_anywhere(text)
+        .map(|()| text.to_owned())
         .map_err(|why| Invalid::Reason(why.replace(&format!(" {text:?}"), "")))
 }
 

@@ -56,7 +56,7 @@ impl Builder<'_> {
 
     fn admit_regex(&mut self, candidate: &Candidate) -> bool {
         match candidate.canary.annotations.routing.canary.as_ref().and_then(|rule| rule.header.as_ref()) {
-            Some((_, CanaryHeader::Pattern(text))) => self.canary_patterns.compile(Anchoring::Anywhere, text).is_ok(),
+            Some((_, CanaryHeader::Pattern(text))) => self.canary_patterns.check(Anchoring::Anywhere, text).is_ok(),
             _ => true,
         }
     }

@@ -1,4 +1,4 @@
-//! Regex paths are validated with the same code that compiles them in the proxy.
+//! Regex paths are validated with the same code that parses them in the proxy.
 
 pub(crate) mod pcre;
 
@@ -52,16 +52,16 @@ impl Expression {
     }
 }
 
-/// Compiles the expressions of one Ingress within their combined limit.
+/// Checks the expressions of one Ingress within their combined limit.
 pub(crate) struct Expressions(PatternCompiler);
 
 impl Expressions {
-    /// The expressions of a stand-in are not compiled.
+    /// The expressions of a stand-in are not parsed.
     pub(crate) fn new(is_stand_in: bool) -> Expressions {
         Expressions(PatternCompiler::new(if is_stand_in { 0 } else { INGRESS_PATTERN_BYTES_MAX }))
     }
 
-    /// Returns the cost of all compiling so far, in bytes.
+    /// Returns the cost of all expressions so far, in bytes.
     pub(crate) fn work(&self) -> usize {
         self.0.used()
     }
@@ -71,7 +71,7 @@ impl Expressions {
         let text = format!("(?i){}", if too_long { written.to_owned() } else { pcre::convert(written) });
         let literal_prefix = literal_prefix(&text);
         let is_plain = literal_prefix.len() < PREFIX_BYTES_MAX && LiteralPrefix::of(&text).rest == Rest::Anything;
-        match if is_plain { Ok(0) } else { self.0.compile(Anchoring::Path, &text).map(|pattern| pattern.bytes()) } {
+        match if is_plain { Ok(0) } else { self.0.check(Anchoring::Path, &text) } {
             Ok(bytes) => Expression { text: Ok(text), literal_prefix, is_plain, bytes },
             Err(why) => Expression {
                 // Users would not recognize the converted expression.

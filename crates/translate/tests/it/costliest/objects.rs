@@ -70,20 +70,8 @@ impl Builder<'_> {
     }
 
     fn regex(&mut self) -> String {
-        let atoms = [
-            "a",
-            ".",
-            "()",
-            "a?",
-            "(a|b)",
-            "[^/]+",
-            r"\w{9}",
-            "(a|b){99}",
-            ".{0,999}",
-            r"(?u:\pL)",
-            "(?iu:[a-z])",
-            "(",
-        ];
+        let atoms =
+            ["a", ".", "()", "a?", "(a|b)", "[^/]+", r"\w{9}", "(a|b){99}", ".{0,999}", "(é|ü){9}", "[a-z]{9000}", "("];
         let atom = atoms[self.choose("atom", atoms.len())];
         let atoms = atom.repeat(self.length("atoms", 1, 1_000 / atom.len()));
         format!("/{}{atoms}", self.items)
