@@ -87,6 +87,9 @@ pub struct ListenerOptions {
     /// Peers that must send a PROXY protocol header (version 1 or 2). It is not accepted from other peers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proxy_protocol: Vec<Network>,
+    /// Clients that every route denies. Routes do not refer to this list, so a change loads none of them again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blocked: Vec<Network>,
     /// Proxies whose forwarding headers are trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forwarded: Option<Forwarded>,

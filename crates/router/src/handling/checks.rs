@@ -9,14 +9,14 @@ use http::{HeaderMap, HeaderValue};
 
 use super::{EarlyResponse, Policy};
 use crate::subrequest::{self, Subrequest};
-use crate::{Access, Destination, RequestInfo, cors, redirect};
+use crate::{Access, Destination, Networks, RequestInfo, cors, redirect};
 
 /// One check of a route. A number is an index into [`RouteChecks::policies`].
 ///
 /// A check runs only if [`RouteChecks::order`] lists it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Check {
-    /// Detects a loop of subrequests, redirects to HTTPS, and requires TLS and live policies.
+    /// Checks subrequests, redirects to HTTPS, requires TLS and live policies, and denies blocked clients.
     Route,
     /// The deny list of a policy.
     DenyList(usize),
@@ -51,6 +51,8 @@ pub struct CheckedRequest<'a> {
     pub tls: bool,
     /// The subrequests that led to this request.
     pub subrequests: &'a [Subrequest],
+    /// The clients that the listener blocks.
+    pub blocked: &'a Networks,
     /// The length of the body in bytes, if it is declared.
     pub body_length: Option<u64>,
 }
@@ -170,6 +172,9 @@ impl<P> RouteChecks<P> {
         }
         if !self.is_live() {
             return Err(EarlyResponse::PolicyNotLive);
+        }
+        if request.clients().any(|client| request.blocked.contains(client)) {
+            return Err(EarlyResponse::Blocked);
         }
         Ok(())
     }

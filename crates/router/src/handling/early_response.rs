@@ -40,6 +40,8 @@ pub enum EarlyResponse {
     TlsOnly,
     #[error("a policy of the route is not live")]
     PolicyNotLive,
+    #[error("the address is in the fleet's blockedSourceRanges")]
+    Blocked,
     #[error("the address is on the deny list")]
     OnDenyList,
     #[error("the address is not on the allow list")]
@@ -88,7 +90,10 @@ impl EarlyResponse {
             | EarlyResponse::AmbiguousRule
             | EarlyResponse::TooManyInterpretations
             | EarlyResponse::OverBudget(_) => StatusCode::BAD_REQUEST,
-            EarlyResponse::TlsOnly | EarlyResponse::OnDenyList | EarlyResponse::NotOnAllowList => StatusCode::FORBIDDEN,
+            EarlyResponse::TlsOnly
+            | EarlyResponse::Blocked
+            | EarlyResponse::OnDenyList
+            | EarlyResponse::NotOnAllowList => StatusCode::FORBIDDEN,
             EarlyResponse::NoHost | EarlyResponse::NoRoute => StatusCode::NOT_FOUND,
             EarlyResponse::TooLargeToAuthorize(_) => StatusCode::PAYLOAD_TOO_LARGE,
             EarlyResponse::OtherListener | EarlyResponse::NoHttps => StatusCode::MISDIRECTED_REQUEST,
@@ -112,7 +117,7 @@ impl EarlyResponse {
             EarlyResponse::TooManyInterpretations | EarlyResponse::TooLargeToAuthorize(_) => Reason::External,
             EarlyResponse::OverBudget(_) => Reason::RegexBudget,
             EarlyResponse::TlsOnly => Reason::TlsOnly,
-            EarlyResponse::OnDenyList | EarlyResponse::NotOnAllowList => Reason::Address,
+            EarlyResponse::Blocked | EarlyResponse::OnDenyList | EarlyResponse::NotOnAllowList => Reason::Address,
             EarlyResponse::NoHost => Reason::NoHost,
             EarlyResponse::NoRoute => Reason::NoRoute,
             EarlyResponse::OtherListener | EarlyResponse::NoHttps => Reason::Misdirected,

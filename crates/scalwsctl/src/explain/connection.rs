@@ -36,6 +36,7 @@ impl<'a> Explainer<'a> {
             })
             .ok_or_else(|| Outcome::closed(format!("the fleet has no listener for {scheme}")))?;
         self.record(Stage::Listener, name, origin, scheme);
+        self.blocked = router::Networks::new(&body.options.blocked);
         Ok((name, body))
     }
 

@@ -18,7 +18,7 @@ use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
 use router::Reason;
 use router::subrequest::Subrequest;
-use router::{CheckedRequest, EarlyResponse, Hop, MatchBudget, RequestInfo, TrustedProxies, redirect};
+use router::{CheckedRequest, EarlyResponse, Hop, MatchBudget, Networks, RequestInfo, TrustedProxies, redirect};
 
 pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
 pub use resources::Resources;
@@ -67,8 +67,14 @@ impl From<EarlyResponse> for Outcome {
 
 /// Explains how a proxy configured with `resources` handles `request`.
 pub fn explain(resources: &Resources, request: &Request) -> Explanation {
-    let mut explainer =
-        Explainer { resources, request, steps: Vec::new(), conditions: Vec::new(), canaries: Vec::new() };
+    let mut explainer = Explainer {
+        resources,
+        request,
+        blocked: Networks::default(),
+        steps: Vec::new(),
+        conditions: Vec::new(),
+        canaries: Vec::new(),
+    };
     let outcomes = explainer.all().unwrap_or_else(Outcome::always);
     Explanation { outcomes, conditions: explainer.conditions, steps: explainer.steps }
 }
@@ -80,6 +86,8 @@ type StepResult<T = ()> = Result<T, Outcome>;
 struct Explainer<'a> {
     resources: &'a Resources,
     request: &'a Request,
+    /// The clients that the listener blocks.
+    blocked: Networks,
     steps: Vec<Step>,
     conditions: Vec<Condition>,
     /// The origins of the matched fragment other than its source object.
@@ -120,9 +128,15 @@ impl<'a> Explainer<'a> {
             captures: matched.found.captures.as_ref(),
             budget,
         };
+        let blocked = &std::mem::take(&mut self.blocked);
         let subrequests = &Subrequest::chain(headers);
-        let request =
-            CheckedRequest { info: &info, tls: self.request.tls, subrequests, body_length: self.request.body_length() };
+        let request = CheckedRequest {
+            info: &info,
+            tls: self.request.tls,
+            subrequests,
+            blocked,
+            body_length: self.request.body_length(),
+        };
         self.admit(route, &request)?;
         let outcomes = self.act(route, &info, matched.found.covered, client.port);
         budget.check().map_err(EarlyResponse::from)?;

@@ -64,6 +64,9 @@ impl<'a> Explainer<'a> {
     /// Applies the policies of a route to a stream, of which only the peer address is known.
     pub(super) fn admit_stream(&mut self, route: &RouteAction) -> StepResult {
         let peer = self.request.peer;
+        if self.blocked.contains(peer) {
+            return Err(Outcome::closed(router::EarlyResponse::Blocked));
+        }
         let policies = self.live(route).map_err(Outcome::closed)?;
         self.list(&policies);
         for policy in &policies {

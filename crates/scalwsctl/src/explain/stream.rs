@@ -12,16 +12,17 @@ impl Explainer<'_> {
             (TypedName::Listener(name), State::Live(Body::Listener(body)))
                 if body.protocol == ListenerProtocol::Raw && name.transport == transport =>
             {
-                Some((body.options.public_port.unwrap_or(name.port), *name))
+                Some((body.options.public_port.unwrap_or(name.port), *name, body))
             }
             _ => None,
         });
-        let has_port = |(public, name): &(u16, ListenerName)| [Some(*public), Some(name.port)].contains(&port);
-        let listener = listeners.filter(has_port).min_by_key(|(public, _)| Some(*public) != port);
+        let has_port = |(public, name, _): &(u16, ListenerName, _)| [Some(*public), Some(name.port)].contains(&port);
+        let listener = listeners.filter(has_port).min_by_key(|(public, ..)| Some(*public) != port);
         let scheme = transport.as_str();
-        let (_, listener) =
+        let (_, listener, body) =
             listener.ok_or_else(|| Outcome::closed(format!("the fleet has no {scheme} listener on this port")))?;
         self.record(Stage::Listener, listener, &[], scheme);
+        self.blocked = router::Networks::new(&body.options.blocked);
         // The name is not used, because such a listener has only the catch-all host.
         let router = self.resources.router(|domain| domain.is_any());
         let table = router.find_host(listener, "localhost");

@@ -82,6 +82,7 @@ impl<'a> Admission<'a> {
             info: &incoming.info,
             tls: incoming.origin.tls,
             subrequests: incoming.origin.subrequests,
+            blocked: &incoming.origin.options.blocked,
             body_length: body.length(),
         };
         // The index of the last policy whose limits count by a claim of a valid token, and the hash of that claim.

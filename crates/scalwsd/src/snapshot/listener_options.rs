@@ -46,6 +46,7 @@ impl ListenerOptions {
             proxy_protocol: Networks::new(&options.proxy_protocol),
             forwarding: ForwardingOptions {
                 trust: TrustedProxies::new(options.forwarded.as_ref()),
+                blocked: Networks::new(&options.blocked),
                 append_forwarded: options.forwarded.as_ref().is_some_and(|forwarded| forwarded.append),
                 public_port: options.public_port,
                 underscores: options.underscores_in_headers,

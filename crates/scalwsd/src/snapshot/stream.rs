@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use config::{ListenerName, PoolName, ProxyProtocol, Transport};
 use http::StatusCode;
-use router::{Fragment, Reason};
+use router::{Fragment, Networks, Reason};
 
 use super::route::{Action, Route, Routes, StreamAction};
-use super::{Handshake, Host, Protocol, Snapshot};
+use super::{Handshake, Host, Listener, Protocol, Snapshot};
 use crate::telemetry::route_metrics::Series;
 use crate::upstream::{Pool, SendError};
 
@@ -48,6 +48,7 @@ impl From<Refusal> for SendError {
 pub(crate) struct StreamRoute<'a> {
     pub(crate) route: &'a Arc<Route>,
     action: &'a StreamAction,
+    blocked: &'a Networks,
     /// `None` for a host that has a single pool instead of routes.
     pub(crate) fragment: Option<&'a Fragment<Routes>>,
 }
@@ -81,33 +82,43 @@ impl Snapshot {
         listener: ListenerName,
         server_name: Option<&str>,
     ) -> Result<StreamRoute<'_>, Refusal> {
-        let protocol = &self.listeners.get(&listener).ok_or(Refusal::NO_ROUTE)?.protocol;
+        let Listener { protocol, options } = &**self.listeners.get(&listener).ok_or(Refusal::NO_ROUTE)?;
+        let blocked = &options.forwarding.blocked;
         let host = self.router.find_host(listener, server_name.unwrap_or("")).ok_or(Refusal::NO_ROUTE)?;
         let state = host.host().map(|state| &**state);
         match (protocol, server_name, state.and_then(Host::handshake)) {
             _ if matches!(state, Some(Host::NotLive)) => return Err(Refusal::NOT_LIVE),
-            (Protocol::Tls(..), Some(_), Some(Handshake::Passthrough(route))) => return StreamRoute::new(route, None),
+            (Protocol::Tls(..), Some(_), Some(Handshake::Passthrough(route))) => {
+                return StreamRoute::new(route, blocked, None);
+            }
             (Protocol::Tls(..), Some(_), Some(Handshake::Stream { .. })) | (Protocol::Raw, None, _) => {}
             _ => return Err(Refusal::NO_ROUTE),
         }
         let found = host.stream().ok_or(Refusal::NO_ROUTE)?;
         let route = super::route::of(&found).ok_or(Refusal::NOT_LIVE)?;
-        StreamRoute::new(route, Some(found.fragment))
+        StreamRoute::new(route, blocked, Some(found.fragment))
     }
 }
 
 impl<'a> StreamRoute<'a> {
-    fn new(route: &'a Arc<Route>, fragment: Option<&'a Fragment<Routes>>) -> Result<StreamRoute<'a>, Refusal> {
+    fn new(
+        route: &'a Arc<Route>,
+        blocked: &'a Networks,
+        fragment: Option<&'a Fragment<Routes>>,
+    ) -> Result<StreamRoute<'a>, Refusal> {
         match &route.action {
-            Action::Stream(action) => Ok(StreamRoute { route, action, fragment }),
+            Action::Stream(action) => Ok(StreamRoute { route, action, blocked, fragment }),
             Action::Unavailable => Err(Refusal::NOT_LIVE),
             _ => Err(Refusal::NO_ROUTE),
         }
     }
 
-    /// Checks the address lists of the route.
+    /// Checks the address lists of the listener and the route.
     pub(crate) fn admit(self, client: IpAddr) -> Result<StreamRoute<'a>, Refusal> {
-        if self.route.checks.admits_stream(client) { Ok(self) } else { Err(Refusal::DENIED) }
+        if self.blocked.contains(client) || !self.route.checks.admits_stream(client) {
+            return Err(Refusal::DENIED);
+        }
+        Ok(self)
     }
 
     /// Returns the series of the route's object, and of `backend` once that is selected.

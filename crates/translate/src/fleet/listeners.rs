@@ -2,7 +2,7 @@
 
 use config::{
     AccessLogFormat, Body, CertificateName, ClientLimits, Compression, Envelope, Forwarded, Kind, ListenerBody,
-    ListenerOptions, ListenerProtocol, Resource, ResourceId, TlsVersions, UnknownName,
+    ListenerOptions, ListenerProtocol, Network, Resource, ResourceId, TlsVersions, UnknownName,
 };
 
 use crate::gateway::fleet::{FleetPorts, Port};
@@ -16,6 +16,7 @@ pub(super) fn listeners(
     ports: &FleetPorts,
     requested: &[Port],
     rules: &Rules,
+    blocked: &[Network],
     default_certificate: Option<CertificateName>,
 ) -> Vec<Resource> {
     let tls = &rules.settings.tls;
@@ -51,6 +52,7 @@ pub(super) fn listeners(
             FleetProtocol::Tcp => tcp.clone(),
             FleetProtocol::Udp => udp.clone(),
         };
+        body.options.blocked = blocked.to_vec();
         body.options.public_port = (public != container).then_some(public);
         let id = ResourceId { kind: Kind::Listener, name: port.listener().to_name() };
         Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{Action, CertificateName, ForwardAction, ListenerName, Resource, RouteAction, Share};
+use config::{Action, CertificateName, ForwardAction, ListenerName, Network, Resource, RouteAction, Share};
 
 use super::listeners::{listeners, unknown_name};
 use super::{Unmatched, draft};
@@ -44,6 +44,7 @@ pub(crate) fn output(
     view: &dyn FleetView,
     name: &FleetName,
     object: Option<&ProxyFleet>,
+    blocked: &[Network],
     consented: bool,
     port_use: Option<PortUse<'_>>,
 ) -> (Option<FleetOutput>, Option<Arc<Draft>>) {
@@ -61,7 +62,7 @@ pub(crate) fn output(
     // A fleet without resources is not published, so its proxies would keep an older configuration.
     let idle = [Port { public: ports.http_port, container: ports.http_port, protocol: FleetProtocol::Http }];
     let requested = if offered.is_empty() && port_use.requested.is_empty() { &idle[..] } else { &port_use.requested };
-    let listeners = listeners(port_use.declared, requested, rules, certificate);
+    let listeners = listeners(port_use.declared, requested, rules, blocked, certificate);
     let Builder { shared, backend, findings, .. } = builder;
     let ports = port_use.catch_all.into_iter().fold(HostPorts::of(*ports), HostPorts::without);
     let unmatched = Unmatched { ports, handshake: unknown_name(&rules.settings), route };

@@ -21,6 +21,8 @@ pub(crate) trait FleetView: GrantView {
 /// The settings that apply to all Ingresses of a fleet.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rules {
+    /// Without `blockedSourceRanges`, which only the listeners have. Blocking an address is urgent, and a change of
+    /// these rules translates every Ingress and route again.
     pub(crate) settings: ProxySettings,
     /// The public HTTP port.
     pub(crate) http_port: u16,
@@ -83,7 +85,7 @@ impl Rules {
             bad,
             closed,
             plain: Arc::new(plain),
-            settings,
+            settings: ProxySettings { blocked_source_ranges: Vec::new(), ..settings },
         }
     }
 

@@ -12,7 +12,6 @@ use crate::objects::{ProxySettings, deny_user_agents};
 /// The policies of a fleet. They are separate resources, so `satisfy: any` on a route cannot bypass them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FleetPolicies {
-    blocked: Option<Policy>,
     deny: Option<Policy>,
     allow: Option<Policy>,
     user_agents: Option<Policy>,
@@ -43,7 +42,6 @@ impl FleetPolicies {
         let rules = Vec::from_iter(deny_user_agents(&settings.blocked_user_agents));
         let user_agents = PolicyBody { rules, ..PolicyBody::default() };
         FleetPolicies {
-            blocked: lists("fleet-blocked", &settings.blocked_source_ranges, &[]),
             deny: lists("fleet-deny", &settings.default_deny_source_ranges, &[]),
             allow: lists("fleet-allow", &[], &settings.default_allow_source_ranges),
             user_agents: make("fleet-agents", user_agents, SharedResources::default()),
@@ -117,7 +115,6 @@ impl<'a> PolicyChain<'a> {
         let mut all: Vec<&Policy> = Vec::new();
         let mut global_auth = None;
         if let Some(fleet) = self.fleet {
-            all.extend(&fleet.blocked);
             if !self.replaces_deny_list {
                 all.extend(&fleet.deny);
             }

@@ -153,6 +153,7 @@ impl Unit {
             }
             Unit::FleetOutput(name) => {
                 keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet, Key::Ports].map(|key| key(name.clone())));
+                keys.extend(name.gateway().map(Key::Placement));
                 keys.push(Key::Owners(HostKey::any(name)));
                 keys.extend(fleet_reads(name, stages.fleets.get(name)));
                 let rules = stages.fleets.get(name).and_then(FleetState::rules);

@@ -20,7 +20,9 @@ use crate::ingress::path_claims::{Contender, PathSlot};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::ingress::tls::{self, TlsChoices};
 use crate::model::{Draft, Finding, HostKey, reasons};
-use crate::objects::{ConfigMap, FINDINGS_MAX, Ingress, IngressClass, NamespacedName, ObjectKind, ProxyFleet, Secret};
+use crate::objects::{
+    ConfigMap, FINDINGS_MAX, Ingress, IngressClass, NamespacedName, ObjectKind, ProxyFleet, ProxySettings, Secret,
+};
 use crate::references::backend::{self, BackendState, ServiceInfo, ServiceTls};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
@@ -92,12 +94,21 @@ impl<'a> View<'a> {
             requested: self.stages.gateway.requested_ports(name).iter().map(|request| request.port).collect(),
             catch_all: owners.filter(|(_, (_, owner))| owner.listener().is_some()).map(|(port, _)| *port).collect(),
         });
+        let blocked = self.declared_settings(name).map_or(&[][..], |settings| &settings.blocked_source_ranges);
         let consented = self.cluster.shared_fleets_of_classes().contains(name);
-        let (output, mut draft) = fleet::output(self, name, self.proxy_fleet(name), consented, port_use);
+        let (output, mut draft) = fleet::output(self, name, self.proxy_fleet(name), blocked, consented, port_use);
         if let Some(draft) = &mut draft {
             Arc::make_mut(draft).findings.splice(..0, self.missing_requirements(name));
         }
         (output, draft)
+    }
+
+    /// Returns the settings of a fleet as its ProxyFleet or template has them.
+    fn declared_settings(&self, name: &FleetName) -> Option<&ProxySettings> {
+        match name.gateway() {
+            Some(gateway) => self.placement(&gateway)?.template_of(name)?.spec.settings.as_ref(),
+            None => Some(&self.proxy_fleet(name)?.spec.settings),
+        }
     }
 
     /// Reports the references of `requiredPolicies` that find nothing. A misspelled Gateway would protect nothing.

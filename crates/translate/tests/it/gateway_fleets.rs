@@ -390,11 +390,15 @@ fn a_static_address_must_be_one_ip_in_an_allowed_network() {
 
 #[test]
 fn the_access_control_of_the_template_applies_and_its_namespace_gives_no_secret_or_backend() {
-    let settings = json!({"blockedSourceRanges": ["10.0.0.0/8"], "defaultBackend": {"serviceName": "s"}, "tls": {"defaultCertificate": "s"}});
+    let settings = json!({"defaultDenySourceRanges": ["10.0.0.0/8"], "defaultBackend": {"serviceName": "s"}, "tls": {"defaultCertificate": "s"}});
     let mut fixture = Fixture::new(&json!({"settings": settings}));
     fixture.put([gateway("a/web", 0, &Value::Null), route("a", 1, "a/web", "a.example"), service("scalws", "s", 0)]);
     let resources = fixture.resources("a/web");
-    assert!(resources.contains("fleet-blocked") && !resources.contains("pool"), "{resources}");
+    assert!(resources.contains("fleet-deny") && !resources.contains("pool"), "{resources}");
+    fixture.put([fleet_template(&json!({"settings": {"blockedSourceRanges": ["192.0.2.0/24"]}}))]);
+    let translation = fixture.engine.translation();
+    let mut resources = translation.fleets.values().flat_map(|fleet| fleet.resources.values());
+    assert!(resources.any(|one| String::from_utf8_lossy(&one.bytes).contains(r#""blocked":["192.0.2.0/24"]"#)));
     fixture.put([fleet_template(&json!({"settings": {"blockedSourceRanges": ["invalid"]}}))]);
     assert_eq!(fixture.draft(ObjectKind::HttpRoute, "a/route").served, Served::Refused);
 }

@@ -61,12 +61,12 @@ stories:
       - ProxyFleet/scalws/default Warning SecretMissing ... scalws/all
       - ProxyFleet/scalws/default Warning ServiceNotFound ... scalws/web
   the default backend has unknown hosts and paths, under the lists of the fleet:
-    fleet: {defaultBackend: {serviceName: pages}, blockedSourceRanges: [192.0.2.0/24]}
+    fleet: {defaultBackend: {serviceName: pages}, defaultDenySourceRanges: [192.0.2.0/24]}
     expect:
       hosts:
         "*": {owner: scalws, certificates: [], routes: [prefix / -> scalws/pages:80]}
         h.x.io: {owner: demo, certificates: [], routes: [prefix /a -> demo/web:80, prefix / -> scalws/pages:80]}
-      actions: {"* prefix /": {policies: [scalws/default/fleet-blocked]}}
+      actions: {"* prefix /": {policies: [scalws/default/fleet-deny]}}
   a catch-all of an Ingress comes before it, and does not undo the refusal of handshakes:
     fleet: {defaultBackend: {serviceName: pages}, tls: {rejectHandshake: true}}
     ingresses: [{name: demo/a, default: "web:80"}]

@@ -112,7 +112,7 @@ stories:
             filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /admin}}}]
     expect:
       actions:
-        "*:80 prefix /": {policies: &both [scalws/default/fleet-blocked, scalws/default/fleet-auth], authExemptions: null}
+        "*:80 prefix /": {policies: &both [scalws/default/fleet-auth], authExemptions: null}
         "*:80 prefix /.well-known/acme-challenge/a": {policies: *both, authExemptions: [[scalws/default/fleet-auth, acmeChallenges]]}
         "*:80 prefix /.well-known/acme-challenge/b": {policies: *both, authExemptions: null}
 

@@ -207,7 +207,7 @@ stories:
       TLSRoute/z/r: {parentRefs: [{name: g}], rules: [{backendRefs: [{name: web, port: 80}]}]}
     expect:
       actions:
-        "*:9000 stream": {policies: [scalws/default/fleet-blocked, scalws/default/fleet-allow]}
+        "*:9000 stream": {policies: [scalws/default/fleet-allow]}
         "*:9001 prefix /": disabled
         z.x.io:443 prefix /: disabled
       conditions: [TCPRoute/a/new on g Accepted=false BudgetExceeded, TLSRoute/z/r on g Accepted=false AuthenticationRequired]

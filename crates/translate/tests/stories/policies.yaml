@@ -24,10 +24,11 @@ stories:
     - {name: demo/b, annotations: {allowlist-source-range: 192.0.0.0/8, denylist-source-range: 192.1.0.0/16}, rules: [h.x.io /b Prefix web:80]}
     expect:
       actions:
-        h.x.io prefix /a: {policies: [scalws/default/fleet-blocked, scalws/default/fleet-deny, scalws/default/fleet-allow]}
-        h.x.io prefix /b: {policies: [scalws/default/fleet-blocked, demo/b/access]}
+        h.x.io prefix /a: {policies: [scalws/default/fleet-deny, scalws/default/fleet-allow]}
+        h.x.io prefix /b: {policies: [demo/b/access]}
       resources:
-        policy/scalws/default/fleet-blocked: {deny: [192.0.2.0/24], allow: null}
+        listener/tcp/80: {options: {blocked: [192.0.2.0/24]}}
+        listener/tcp/443: {options: {blocked: [192.0.2.0/24]}}
         policy/scalws/default/fleet-allow: {allow: [10.0.0.0/8], deny: null}
   satisfy any takes in the allow list of the fleet, and never its authentication:
     fleet: {globalAuth: {url: "https://sso.x.io/check"}, defaultAllowSourceRanges: [10.0.0.0/8]}

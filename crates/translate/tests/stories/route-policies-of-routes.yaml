@@ -39,10 +39,10 @@ stories:
       actions:
         one.x.io:80 prefix /admin:
           action: {forward: {options: {bodyBytes: 10}}}
-          policies: [scalws/default/fleet-blocked, scalws/default/fleet-agents, a/old/..., a/new/..., b/set/..., scalws/default/fleet-auth, b/route/..., b/rule/..., b/filter/...]
+          policies: [scalws/default/fleet-agents, a/old/..., a/new/..., b/set/..., scalws/default/fleet-auth, b/route/..., b/rule/..., b/filter/...]
         two.x.io:80 prefix /:
           action: {forward: {options: {bodyBytes: 20}}}
-          policies: [scalws/default/fleet-blocked, scalws/default/fleet-agents, scalws/default/fleet-auth, a/old/..., a/new/..., b/set/..., b/two/..., b/route/...]
+          policies: [scalws/default/fleet-agents, scalws/default/fleet-auth, a/old/..., a/new/..., b/set/..., b/two/..., b/route/...]
 
   only the authentication of a parent is lifted below noAuthPaths, and not after a rewrite:
     fleet: {noAuthPaths: [/open]}

@@ -50,7 +50,7 @@ stories:
     - {name: demo/b, created: 2, annotations: {auth-tls-secret: demo/ca}, rules: [h.x.io /b Prefix b:80]}
     expect:
       resources:
-        host/tcp/443/h.x.io: {tls: {passthrough: {pool: demo/a/80/raw, policies: [scalws/default/fleet-blocked, demo/a/access]}}}
+        host/tcp/443/h.x.io: {tls: {passthrough: {pool: demo/a/80/raw, policies: [demo/a/access]}}}
       findings: ["Ingress/demo/a Warning Passthrough: ... /api", "Ingress/demo/b Warning Rejected: ... ssl-passthrough of Ingress demo/a"]
   Rejected passthrough never falls back to TLS termination:
     ingresses:

@@ -205,7 +205,13 @@ impl Handler<'_> {
     fn admit(&mut self, route: &RouteAction, info: &RequestInfo<'_>) -> Result<(), Outcome> {
         let configuration = self.configuration;
         let checks = configuration.resources.checks(route);
-        let request = CheckedRequest { info, tls: info.https, subrequests: &[], body_length: None };
+        let request = CheckedRequest {
+            info,
+            tls: info.https,
+            subrequests: &[],
+            blocked: &router::Networks::default(),
+            body_length: None,
+        };
         // A redirect to HTTPS does not end the loop, because the policies apply to the request that follows it.
         let mut result = Ok(None);
         for check in checks.order() {

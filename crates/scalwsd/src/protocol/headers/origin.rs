@@ -27,6 +27,8 @@ const SSL_CLIENT_CERT: HeaderName = HeaderName::from_static("ssl-client-cert");
 pub struct ForwardingOptions {
     /// The peers whose forwarding headers are trusted.
     pub trust: TrustedProxies,
+    /// The clients whose requests and streams are never forwarded.
+    pub blocked: router::Networks,
     /// Whether to append to a trusted peer's `X-Forwarded-For` instead of replacing it.
     pub append_forwarded: bool,
     /// The port that clients use, if it differs from the listening port.
