@@ -166,7 +166,7 @@ impl Translator {
         let owners = self.cluster().owner_table().clone();
         let failed = self.engine.cluster();
         let mut state = ClusterState::new(failed.settings().clone());
-        let waiting = failed.waiting_objects().clone();
+        let shares = failed.fleet_shares().clone();
         let mut kept = failed.kept_certificates.clone();
         let mut published = None;
         if let Some(before) = before {
@@ -178,7 +178,7 @@ impl Translator {
             // Translation is deterministic, so this is what was published.
             self.engine = Engine::new(state.settings().clone());
             self.restore_owner_table(&owners);
-            self.engine.restore_waiting_objects(waiting.clone());
+            self.engine.restore_fleet_shares(shares.clone());
             self.engine.restore_kept_certificates(kept.clone());
             self.engine.apply(objects);
             published = Some(self.engine.translation());
@@ -199,7 +199,7 @@ impl Translator {
         // The search has given hosts to whichever object it added first.
         self.engine = Engine::new(state.settings().clone());
         self.restore_owner_table(&owners);
-        self.engine.restore_waiting_objects(waiting);
+        self.engine.restore_fleet_shares(shares);
         self.engine.restore_kept_certificates(kept);
         // Each object has kept its limit. If all together take long, another restart would not help.
         let Some(whole) = self.attempt(puts(state.iter()), Some(Duration::MAX)) else {

@@ -36,6 +36,10 @@ pub struct Claims {
     /// With `exclusive`, further namespaces that requests may fall through to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trusted: Vec<String>,
+    /// Whether the fragment stands for further matches that a budget has no room for. Its first match then also gets
+    /// every request of the host that would reach a route of its namespace, or no route.
+    #[serde(default, rename = "closesNamespace", skip_serializing_if = "std::ops::Not::not")]
+    pub closes_namespace: bool,
     /// Whether the matches are for gRPC. Such a fragment is tried before the others of its hostname for a gRPC call,
     /// and after them for any other request.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

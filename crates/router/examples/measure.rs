@@ -30,6 +30,7 @@ fn fragment(n: usize, domain: &str, paths: [PathMatch; 2]) -> Fragment<usize> {
         hostname: None,
         exclusive: false,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches: matches.collect(),
     };

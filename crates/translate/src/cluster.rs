@@ -9,6 +9,7 @@ use config::{Domain, ObjectRef};
 use crate::collections::{SmallSet, Table};
 use crate::detached_policies::DetachedPolicies;
 pub use crate::fleet_name::FleetName;
+use crate::fleet_shares::FleetShares;
 use crate::kept_certificates::KeptCertificates;
 use crate::objects::{
     ConfigMap, EndpointSlice, GatewayObject, GatewayObjectSpec, Ingress, IngressClass, Namespace, NamespacedName,
@@ -16,7 +17,6 @@ use crate::objects::{
 };
 use crate::owner_table::OwnerTable;
 pub use crate::settings::{BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, FleetSettings, INGRESS_CONTROLLER, Settings};
-use crate::waiting_objects::WaitingObjects;
 
 /// A change to the cluster state.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ pub struct ClusterState {
     /// The hosts that each oversized Ingress claims first.
     pinned_hosts: Table<NamespacedName, BTreeSet<Domain>>,
     detached_policies: DetachedPolicies,
-    waiting_objects: WaitingObjects,
+    fleet_shares: FleetShares,
     /// The certificates that are served in place of invalid ones.
     pub kept_certificates: KeptCertificates,
     ingresses: Objects,
@@ -87,7 +87,7 @@ impl ClusterState {
             detached_policies: DetachedPolicies::default(),
             owner_table: OwnerTable::default(),
             pinned_hosts: Table::default(),
-            waiting_objects: WaitingObjects::default(),
+            fleet_shares: FleetShares::default(),
             kept_certificates: KeptCertificates::default(),
             ingresses: Objects::default(),
             classes: Objects::default(),
@@ -231,12 +231,12 @@ impl ClusterState {
     }
 
     /// Returns the objects that wait for room in a full fleet.
-    pub fn waiting_objects(&self) -> &WaitingObjects {
-        &self.waiting_objects
+    pub fn fleet_shares(&self) -> &FleetShares {
+        &self.fleet_shares
     }
 
-    pub(crate) fn waiting_objects_mut(&mut self) -> &mut WaitingObjects {
-        &mut self.waiting_objects
+    pub(crate) fn fleet_shares_mut(&mut self) -> &mut FleetShares {
+        &mut self.fleet_shares
     }
 
     pub(crate) fn detached_policies(&self) -> &DetachedPolicies {

@@ -169,7 +169,7 @@ fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
 fn admit_all(cluster: &ClusterState, stages: &mut Stages) {
     let scopes: Vec<_> = stages.budgets.sorted().into_iter().map(|(scope, _)| scope.clone()).collect();
     for scope in scopes {
-        stages.admit(cluster, &scope, cluster.waiting_objects().is_recorded);
+        stages.admit(cluster, &scope);
     }
     for key in cluster.ingress_keys() {
         let Some(parsed) = stages.admitted_ingress(key) else { continue };

@@ -6,7 +6,7 @@
 //! - [`collections`]: maps with a deterministic order.
 //! - [`spelling`]: suggestions for misspelled names.
 //! - [`objects`]: Kubernetes types, their validation, and our CRDs.
-//! - `fleet_name`, `settings`, `owner_table`, `detached_policies`, `kept_certificates`, `waiting_objects` and
+//! - `fleet_name`, `settings`, `owner_table`, `detached_policies`, `kept_certificates`, `fleet_shares` and
 //!   `cluster`: the input, which is all objects, the settings, and what is remembered of earlier changes.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
@@ -26,6 +26,7 @@ mod detached_policies;
 mod engine;
 mod fleet;
 mod fleet_name;
+mod fleet_shares;
 mod full;
 mod gateway;
 mod ingress;
@@ -39,7 +40,6 @@ mod settings;
 pub mod spelling;
 mod stages;
 mod tenancy;
-mod waiting_objects;
 pub mod webhook;
 mod work;
 
@@ -47,8 +47,9 @@ pub use cluster::{
     BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER,
     Settings,
 };
-pub use engine::{ClassUsage, Engine, HostOwner};
+pub use engine::{BudgetUsage, ClassUsage, Engine, HostOwner};
 pub use fleet::{Addresses, default_backend_fragment};
+pub use fleet_shares::FleetShares;
 pub use full::translate;
 pub use gateway::host::GATEWAY_LISTENER;
 pub use gateway::placement::GATEWAY_CLASS_LABEL;
@@ -68,5 +69,4 @@ pub use references::certificate::leaf_of;
 pub use references::pool::set_name;
 pub use references::route_policy::route_policy_resource;
 pub use references::subrequest::ServiceHost;
-pub use waiting_objects::WaitingObjects;
 pub use work::estimate_work;

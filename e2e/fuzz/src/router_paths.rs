@@ -26,6 +26,7 @@ fn router(lines: &[&str]) -> Option<(Router<(), ()>, Vec<Match>)> {
         hostname: None,
         exclusive: false,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches: matches.collect(),
     };

@@ -131,6 +131,7 @@ impl Converter<'_> {
             hostname: None,
             exclusive: false,
             trusted: Vec::new(),
+            closes_namespace: false,
             grpc: false,
             matches: vec![Match::stream(key)],
         };
@@ -231,6 +232,7 @@ impl Converter<'_> {
             hostname: None,
             exclusive: false,
             trusted: Vec::new(),
+            closes_namespace: false,
             grpc: false,
             matches,
         };

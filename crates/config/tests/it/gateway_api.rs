@@ -20,6 +20,7 @@ fn a_hostname_must_be_narrower_than_its_host() {
             hostname,
             exclusive: false,
             trusted: Vec::new(),
+            closes_namespace: false,
             grpc: false,
             matches: Vec::new(),
         })

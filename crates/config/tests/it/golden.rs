@@ -35,6 +35,7 @@ fn claims(matches: Vec<Match>) -> Claims {
         hostname: None,
         exclusive: false,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches,
     }

@@ -444,7 +444,7 @@ proptest! {
         let origin: Vec<_> = origin.into_iter().map(|(kind, namespace, name)| ObjectRef { kind, namespace, name }).collect();
         let id = id(body.kind(), name_of(body.kind()));
         let claims = (body.kind() == Kind::Fragment)
-            .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), hostname: None, exclusive: false, trusted: Vec::new(), grpc: false, matches });
+            .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), hostname: None, exclusive: false, trusted: Vec::new(), closes_namespace: false, grpc: false, matches });
         let mut resource = Envelope::with_body(id.clone(), origin.clone(), claims.clone(), &body);
         if disable {
             let reason = Disabled { code: "Quarantined".into(), message: "it killed a proxy".into() };
@@ -479,7 +479,7 @@ proptest! {
     ) {
         let id = id(body.kind(), name_of(body.kind()));
         let claims = (body.kind() == Kind::Fragment)
-            .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), hostname: None, exclusive: false, trusted: Vec::new(), grpc: false, matches: vec![one] });
+            .then(|| Claims { listeners: vec![], host: "shop.io".parse().expect("a domain"), hostname: None, exclusive: false, trusted: Vec::new(), closes_namespace: false, grpc: false, matches: vec![one] });
         let mut bytes = Envelope::with_body(id.clone(), vec![], claims, &body).bytes.to_vec();
         for (at, byte, how) in edits {
             let at = at.index(bytes.len());

@@ -35,6 +35,7 @@ struct Extras {
     hostname: Option<Domain>,
     exclusive: bool,
     trusted: Box<[String]>,
+    closes_namespace: bool,
     grpc: bool,
     unbuilt: Box<[Unbuilt]>,
 }
@@ -104,7 +105,7 @@ impl<F> Fragment<F> {
     /// `name` must be an encoded [`FragmentName`].
     pub fn new(name: impl Into<Name>, claims: Claims, payload: F) -> Fragment<F> {
         let mut builder = Builder { patterns: PatternCompiler::new(FRAGMENT_PATTERN_BYTES_MAX), unbuilt: Vec::new() };
-        let Claims { listeners, host, hostname, exclusive, trusted, grpc, matches } = claims;
+        let Claims { listeners, host, hostname, exclusive, trusted, closes_namespace, grpc, matches } = claims;
         let mut sources: Vec<Source> = Vec::with_capacity(1);
         let mut ranks: Vec<u32> = Vec::new();
         let mut rules = Vec::with_capacity(matches.len());
@@ -123,7 +124,14 @@ impl<F> Fragment<F> {
             let rank_end = index(ranks.len());
             rules.push(Rule { path, conditions, rank_end, source: index(at), number, built, has_regex_condition });
         }
-        let extras = Extras { hostname, exclusive, trusted: trusted.into(), grpc, unbuilt: builder.unbuilt.into() };
+        let extras = Extras {
+            hostname,
+            exclusive,
+            trusted: trusted.into(),
+            closes_namespace,
+            grpc,
+            unbuilt: builder.unbuilt.into(),
+        };
         Fragment {
             name: name.into(),
             listeners: listeners.into(),
@@ -173,6 +181,11 @@ impl<F> Fragment<F> {
     /// Returns whether the fragment belongs to a GRPCRoute.
     pub fn is_grpc(&self) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.grpc)
+    }
+
+    /// Returns the namespace that [`Claims::closes_namespace`] closes.
+    pub(crate) fn closed_namespace(&self) -> Option<&str> {
+        if self.extras.as_ref()?.closes_namespace { self.namespace() } else { None }
     }
 
     pub(crate) fn is_exclusive(&self) -> bool {

@@ -127,6 +127,7 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         query: Option<&str>,
         budget: &MatchBudget,
     ) -> Result<Option<Found<'t, F>>, MatchError> {
+        // The callers choose the content type themselves, so it cannot be a way around the other route.
         self.select(&Request::new(method, path, headers, query, budget), |_, _, overlap| {
             overlap == Overlap::ContentType
         })
@@ -178,7 +179,18 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
     ) -> Result<Option<Found<'t, F>>, MatchError> {
         let selected = self.select_unchecked(written, may_replace);
         written.budget.check()?;
-        selected
+        let selected = selected?;
+
+        // The missing matches of a wider hostname would not have got the request.
+        let fragment = selected.as_ref().map(|found| &**found.fragment);
+        let hostname = fragment.and_then(Fragment::hostname);
+        let is_wider = |closing: &Entry<F>| {
+            hostname.is_some_and(|own| closing.fragment.hostname().is_none_or(|other| !own.covers(other.as_str())))
+        };
+        match self.indexes().find_map(|index| index.closing(fragment)) {
+            Some(closing) if !is_wider(closing) => Ok(Some(closing.found_closed())),
+            _ => Ok(selected),
+        }
     }
 
     /// The result is meaningless if the budget is spent.

@@ -300,6 +300,7 @@ mod tests {
                 hostname: None,
                 exclusive: false,
                 trusted: Vec::new(),
+                closes_namespace: false,
                 grpc: false,
                 matches,
             },
@@ -348,6 +349,7 @@ mod tests {
                 hostname,
                 exclusive: false,
                 trusted: Vec::new(),
+                closes_namespace: false,
                 grpc: false,
                 matches: Vec::new(),
             };

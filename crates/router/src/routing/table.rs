@@ -48,6 +48,8 @@ pub(crate) struct Index<F> {
     prefix: SharedMap<List<F>>,
     /// The regex matches.
     unindexed: Option<List<F>>,
+    /// The fragments that close a namespace, by that namespace. The empty name has all of them.
+    closing: Option<Box<SharedMap<List<F>>>>,
 }
 
 /// A non-empty, ordered list of matches; usually one.
@@ -71,7 +73,7 @@ pub struct Found<'t, F> {
     pub fragment: &'t Arc<Fragment<F>>,
     /// The index in the fragment's claims and actions.
     pub claim: usize,
-    /// False if the match failed to compile. The request must then get 503.
+    /// False if the match failed to compile or closes its namespace. The request must then get 503.
     pub built: bool,
     /// The length of the matched prefix in the normalized path, in bytes. 0 for `/` and for other match types.
     pub covered: usize,
@@ -100,6 +102,7 @@ impl<F> Default for Index<F> {
             exact: SharedMap::default(),
             prefix: SharedMap::default(),
             unindexed: None,
+            closing: None,
         }
     }
 }
@@ -165,6 +168,11 @@ impl<F> Entry<F> {
         Found { fragment: &self.fragment, claim: self.claim(), built: rule.built, covered, captures }
     }
 
+    /// Returns the entry as the result for a request that it does not match.
+    pub(crate) fn found_closed(&self) -> Found<'_, F> {
+        Found { fragment: &self.fragment, claim: self.claim(), built: false, covered: 0, captures: None }
+    }
+
     /// Keys should be unique within a host. If not, names break the tie so that all proxies agree.
     pub(crate) fn order(&self, other: &Entry<F>) -> Ordering {
         let keys = self.fragment.key(self.claim()).cmp(&other.fragment.key(other.claim()));
@@ -225,6 +233,12 @@ impl<F, H> HostTable<F, H> {
 impl<F> Index<F> {
     pub(crate) fn is_empty(&self) -> bool {
         self.fragments == 0
+    }
+
+    /// Returns the entry that takes the requests of `selected`, or those without a route. See
+    /// [`config::Claims::closes_namespace`].
+    pub(crate) fn closing(&self, selected: Option<&Fragment<F>>) -> Option<&Entry<F>> {
+        self.closing.as_ref()?.get(selected.and_then(Fragment::namespace).unwrap_or(""))?.iter().next()
     }
 
     pub(crate) fn has_grpc(&self) -> bool {
@@ -339,17 +353,18 @@ impl<F> Index<F> {
             exact: self.exact.clone(),
             prefix: self.prefix.clone(),
             unindexed: self.unindexed.clone(),
+            closing: self.closing.clone(),
         };
         let gone: BTreeSet<*const Fragment<F>> = removed.iter().map(Arc::as_ptr).collect();
         let mut touched: BTreeMap<ListKey, Vec<Entry<F>>> = BTreeMap::new();
         for fragment in removed.iter().filter(|fragment| fragment.hostname() == hostname) {
-            for rule in fragment.rules() {
-                touched.entry(ListKey::of(rule)).or_default();
+            for (_, key) in ListKey::all(fragment) {
+                touched.entry(key).or_default();
             }
         }
         for fragment in added.iter().filter(|fragment| fragment.hostname() == hostname) {
-            for (claim, rule) in (0..).zip(fragment.rules()) {
-                touched.entry(ListKey::of(rule)).or_default().push(Entry { fragment: Arc::clone(fragment), claim });
+            for (claim, key) in ListKey::all(fragment) {
+                touched.entry(key).or_default().push(Entry { fragment: Arc::clone(fragment), claim });
             }
         }
         for (place, added_entries) in touched {
@@ -364,6 +379,7 @@ impl<F> Index<F> {
             match place {
                 ListKey::Exact(path) => put(&mut index.exact, &path, merge),
                 ListKey::Prefix(path) => put(&mut index.prefix, &path, merge),
+                ListKey::Closing(namespace) => put(index.closing.get_or_insert_default(), &namespace, merge),
                 ListKey::Unindexed => index.unindexed = merge(index.unindexed.as_ref()),
             }
         }
@@ -377,9 +393,17 @@ enum ListKey {
     Exact(Arc<str>),
     Prefix(Arc<str>),
     Unindexed,
+    Closing(Arc<str>),
 }
 
 impl ListKey {
+    /// Returns the lists of a fragment, each with the index of a match.
+    fn all<F>(fragment: &Fragment<F>) -> impl Iterator<Item = (u32, ListKey)> {
+        let closed = fragment.closed_namespace().into_iter().flat_map(|namespace| [namespace, ""]);
+        let closing = closed.map(|namespace| (0, ListKey::Closing(namespace.into())));
+        (0..).zip(fragment.rules().iter().map(ListKey::of)).chain(closing)
+    }
+
     fn of(rule: &Rule) -> ListKey {
         let key = |path: &Arc<str>| alias::lowercased(path).map_or_else(|| Arc::clone(path), Arc::from);
         match &rule.path {

@@ -199,6 +199,7 @@ fn step() -> impl Strategy<Value = (FragmentName, Option<Claims>)> {
                 host: host.clone(),
                 exclusive: exclusive && hostname.is_some(),
                 trusted: Vec::new(),
+                closes_namespace: false,
                 grpc: false,
                 hostname,
                 matches,
@@ -280,6 +281,7 @@ fn a_change_leaves_the_tables_of_other_hosts_as_they_are() {
         hostname: None,
         exclusive: false,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches: vec![Match {
             path: PathMatch::Prefix("/".to_owned()),
@@ -346,6 +348,7 @@ fn a_prefix_covers_its_normal_form_whatever_its_spelling() {
         hostname: None,
         exclusive: false,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches,
     };
@@ -389,6 +392,7 @@ fn narrowed(
         hostname,
         exclusive,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches,
     };
@@ -422,8 +426,16 @@ fn route_of_kind(namespace: &str, name: &'static str, grpc: bool, prefix: &str) 
     let matches = vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }];
     let source = ObjectRef { kind: "Route".into(), namespace: namespace.into(), name: name.into() };
     let listeners = vec![ListenerName::tcp(80)];
-    let claims =
-        Claims { listeners, host: Domain::any(), hostname: None, exclusive: false, trusted: Vec::new(), grpc, matches };
+    let claims = Claims {
+        listeners,
+        host: Domain::any(),
+        hostname: None,
+        exclusive: false,
+        trusted: Vec::new(),
+        closes_namespace: false,
+        grpc,
+        matches,
+    };
     let id = FragmentName { source, domain: Domain::any(), variant: String::new() };
     Change::Fragment(Fragment::new(id, claims, name))
 }

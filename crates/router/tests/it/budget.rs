@@ -49,6 +49,7 @@ fn find_path(routes: Vec<Match>, path: &str) -> (Result<Option<String>, MatchErr
             hostname: exclusive.then(|| serde_json::from_value("a.io".into()).expect("a domain")),
             exclusive,
             trusted: Vec::new(),
+            closes_namespace: false,
             grpc: false,
             matches: vec![one],
         };

@@ -171,6 +171,7 @@ fn router_of(routes: Vec<(&'static str, PathMatch)>) -> Router<&'static str, ()>
             hostname: None,
             exclusive: false,
             trusted: Vec::new(),
+            closes_namespace: false,
             grpc: false,
             matches: vec![one],
         };

@@ -129,6 +129,7 @@ fn fragment(place: usize, route: &Route) -> Fragment<&Route> {
         hostname: None,
         exclusive: false,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches: vec![one],
     };

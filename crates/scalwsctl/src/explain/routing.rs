@@ -128,6 +128,7 @@ impl<'a> Explainer<'a> {
             hostname: None,
             exclusive: false,
             trusted: Vec::new(),
+            closes_namespace: false,
             grpc: false,
             matches: vec![one.clone()],
         };

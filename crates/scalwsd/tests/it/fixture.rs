@@ -353,6 +353,7 @@ pub(crate) fn claims(ports: &[u16], domain: &str, paths: &[PathMatch]) -> Claims
         hostname: None,
         exclusive: false,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches: matches.collect(),
     }

@@ -18,18 +18,20 @@ use compact_str::CompactString;
 
 use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
+use crate::fleet_name::BudgetScope;
+use crate::fleet_shares::FleetShares;
 use crate::kept_certificates::KeptCertificates;
 use crate::model::{Delta, Translation};
 use crate::objects::ObjectId;
 use crate::owner_table::RowId;
 use crate::stages::{Key, Stages, Unit};
-use crate::waiting_objects::WaitingObjects;
 pub use class_usage::ClassUsage;
 pub use host_list::HostOwner;
 use ledger::Ledger;
 use public_services::PublicServices;
 use refcounts::RefCounts;
 use subdomains::Subdomains;
+pub use units::BudgetUsage;
 
 /// Keeps a cluster state and its translation up to date.
 ///
@@ -49,6 +51,7 @@ pub struct Engine {
     queue: BTreeSet<Unit>,
     /// The namespaces that this step gives rows of the owner table to, or `None` for rows that it releases.
     changed_rows: BTreeMap<RowId, Option<CompactString>>,
+    nearly_full: BTreeMap<BudgetScope, Vec<BudgetUsage>>,
     started: bool,
     units_run: usize,
 }
@@ -68,6 +71,7 @@ impl Engine {
             subdomains: Subdomains::default(),
             queue: BTreeSet::new(),
             changed_rows: BTreeMap::new(),
+            nearly_full: BTreeMap::new(),
             started: false,
             units_run: 0,
         }
@@ -106,9 +110,9 @@ impl Engine {
         self.cluster.set_time(time);
     }
 
-    /// Makes the objects wait that waited in another engine. Call it before the first step.
-    pub fn restore_waiting_objects(&mut self, waiting: WaitingObjects) {
-        *self.cluster.waiting_objects_mut() = waiting;
+    /// Divides full fleets as another engine did. Call it before the first step.
+    pub fn restore_fleet_shares(&mut self, shares: FleetShares) {
+        *self.cluster.fleet_shares_mut() = shares;
     }
 
     /// Serves the certificates that another engine has kept. Call it before the first step.
@@ -136,9 +140,14 @@ impl Engine {
         self.units_run
     }
 
-    /// Returns what all objects and their data cost against the budgets of their fleets, in bytes.
+    /// Returns what the served objects and their data cost against the budgets of their fleets, in bytes.
     pub fn cost(&self) -> u64 {
-        self.stages.budgets.sorted().into_iter().map(|(_, budget)| budget.used).sum()
+        self.stages.budgets.sorted().into_iter().map(|(_, budget)| budget.used()).sum()
+    }
+
+    /// Returns the budgets of which 80 % or more is used.
+    pub fn nearly_full_budgets(&self) -> impl Iterator<Item = &BudgetUsage> {
+        self.nearly_full.values().flatten()
     }
 
     fn rebuild(&mut self) -> Delta {
@@ -146,7 +155,6 @@ impl Engine {
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
         *self = Engine { cluster, started: true, ..Engine::new(Settings::local(80, 443)) };
         self.changed_rows.extend(self.cluster.owner_table().ids().map(|id| (id, None)));
-        self.cluster.waiting_objects_mut().is_recorded = true;
         self.enqueue_all();
         self.run();
         let whole = self.ledger.finish();

@@ -55,6 +55,7 @@ impl Unmatched {
             hostname: None,
             exclusive: false,
             trusted: Vec::new(),
+            closes_namespace: false,
             grpc: false,
             matches: vec![all],
         };

@@ -104,6 +104,7 @@ fn unused_port(
         host: listener.clone(),
         hostname: Some(key.domain.clone()),
         exclusive: true,
+        closes_namespace: false,
         trusted: trusted.chain([namespace]).collect(),
         grpc: false,
         matches: Vec::new(),

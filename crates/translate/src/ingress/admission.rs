@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use super::annotations::{self, Annotations, Rejection};
+use config::{Anchoring, CanaryHeader, Domain};
+
+use super::annotations::{Annotations, Rejection};
 use super::parse::{Parsed, Route};
 use crate::model::{Finding, reasons};
-use crate::objects::{Ingress, NamespacedName, ObjectId, ObjectKind, ProxySettings, StringMap};
+use crate::objects::{Ingress, NamespacedName, ObjectId, ObjectKind};
 use crate::references::subrequest::ServiceHost;
-use crate::tenancy::admission::{Age, Refusal};
-use crate::tenancy::cost::{self, Usage};
+use crate::tenancy::admission::Age;
+use crate::tenancy::cost::{self, HostUse, Usage};
+use crate::tenancy::refusal::{Kept, Refusal};
 
 /// The most annotation text that the action of one path repeats.
 const ACTION_BYTES_MAX: usize = 8 << 10;
@@ -20,17 +23,21 @@ pub(crate) fn age(parsed: &Parsed) -> Age {
     Age::new(parsed.created, ObjectId::new(ObjectKind::Ingress, parsed.key.clone()))
 }
 
-/// Rejects an Ingress. It keeps its claims if it may, or its requests would reach another route or namespace.
+/// Rejects an Ingress. It keeps its claims, or its requests would reach another route or namespace.
 pub(crate) fn refuse(requested: &Parsed, refusal: &Refusal) -> Parsed {
     let mut parsed = requested.clone();
-    if !refusal.keeps_claims {
-        parsed.domains = Default::default();
-        parsed.canary_routes = Box::default();
-        parsed.tls = Vec::new();
-        parsed.acme = None;
-        let none = annotations::read(&StringMap::default(), &parsed.key.namespace, &ProxySettings::default());
-        parsed.annotations = Arc::new(none);
+    parsed.canary_routes = Box::default();
+    if let Kept::Hosts(kept) = &refusal.kept {
+        let dropped = host_uses(requested).filter(|(_, host)| !kept.contains(host));
+        parsed.remove_hosts(&dropped.map(|(name, _)| name.clone()).collect());
+        parsed.keep_one_path();
     }
+    for (_, claim) in parsed.domains.iter_mut() {
+        claim.disable_aliases();
+        claim.disable_regexes();
+    }
+
+    parsed.is_over_budget = true;
     let message = refusal.message(&age(requested).id);
     parsed.findings.push(Finding::warning(reasons::BUDGET_EXCEEDED, "spec", message));
     let rejection = Rejection { annotation: String::new(), why: "the Ingress exceeds a budget".to_owned() };
@@ -41,20 +48,46 @@ pub(crate) fn refuse(requested: &Parsed, refusal: &Refusal) -> Parsed {
 /// Returns what an Ingress asks of the budget.
 pub(crate) fn usage(ingress: &Ingress, parsed: &Parsed) -> Usage {
     let annotation_bytes: usize = ingress.metadata.annotations.iter().map(|(_, value)| value.len()).sum();
+    let of_path = |route: &Route| cost::PATH + cost::text(route.written().len());
     let of_route = |route: &Route| {
         let regex = route.expression.as_ref().filter(|expression| !expression.is_plain && expression.text.is_ok());
         let regex = regex.map_or(0, |expression| expression.bytes as u64);
-        cost::PATH + cost::text(route.written().len()) + annotation_bytes.min(ACTION_BYTES_MAX) as u64 + regex
+        of_path(route) + annotation_bytes.min(ACTION_BYTES_MAX) as u64 + regex
     };
-    let mut bytes = cost::OBJECT + cost::text(annotation_bytes);
+
+    let mut refused_bytes = cost::OBJECT + cost::text(annotation_bytes);
+    let mut bytes = refused_bytes + annotation_regexes(&parsed.annotations);
     bytes += parsed.canary_routes.iter().map(|(_, route)| of_route(route)).sum::<u64>();
     for claim in parsed.domains.values() {
+        refused_bytes += cost::HOST + claim.routes.iter().map(of_path).sum::<u64>();
         let routes: u64 = claim.routes.iter().map(of_route).sum();
         bytes += cost::HOST + routes + claim.copies() as u64 * (routes + ALIAS_PATHS * cost::PATH);
     }
-    // An Ingress that is too large keeps few routes, but its regexes are compiled at every start.
+    // An Ingress that is too large keeps few routes, but its regexes are parsed at every start.
     let bytes = bytes.max(parsed.regex_work as u64);
-    Usage::new(&parsed.key.namespace, bytes, references(parsed))
+
+    let hosts = host_uses(parsed).map(|(_, host)| host).collect();
+    Usage { bytes, refused_bytes, hosts, ..Usage::default() }.with_references(&parsed.key.namespace, references(parsed))
+}
+
+fn annotation_regexes(Annotations { access, routing, .. }: &Annotations) -> u64 {
+    let subject = access.client_certificates.as_ref().and_then(|wanted| wanted.subject.as_ref());
+    let header = match routing.canary.as_ref().and_then(|rule| rule.header.as_ref()) {
+        Some((_, CanaryHeader::Pattern(text))) => Some(text),
+        _ => None,
+    };
+    subject.into_iter().chain(header).map(|text| cost::regex(Anchoring::Anywhere, text)).sum()
+}
+
+fn host_uses(parsed: &Parsed) -> impl Iterator<Item = (&Domain, HostUse)> {
+    let Annotations { access, routing, .. } = &*parsed.annotations;
+    parsed.domains.iter().filter_map(move |(name, claim)| {
+        // The modes of a host also protect the paths of other namespaces.
+        let has_regex = claim.routes.iter().any(|route| route.expression.is_some());
+        let modes = (has_regex, access.client_certificates.is_some(), routing.passthrough);
+        let kind = (claim.weak, claim.routes.is_empty(), parsed.has_rule(claim), modes);
+        Some((name, HostUse::new(parsed.fleet.as_ref()?, name, kind)))
+    })
 }
 
 fn references(parsed: &Parsed) -> impl Iterator<Item = ObjectId> {

@@ -86,12 +86,14 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
         literal: route.expression.is_none() && !route.merged,
     });
     let auth = annotations.access.external.as_ref().and_then(External::service);
+    // Without its subject pattern, the setting would admit more clients.
+    let has_subject = resolved.client_auth.as_ref().is_some_and(|(auth, _)| auth.subject.is_some());
+    let lacks_subject = is_invalid("/auth-tls-match-cn") || (parsed.is_over_budget && has_subject);
     let mut request = ModeRequest {
         modes: Vec::new(),
         rejected,
         app_root: annotations.routing.app_root.clone(),
-        // Without its subject pattern, the setting would admit more clients.
-        client_auth: if is_invalid("/auth-tls-match-cn") { None } else { resolved.client_auth.clone() },
+        client_auth: if lacks_subject { None } else { resolved.client_auth.clone() },
         lacks_passthrough_backend: resolved.hosts_without_passthrough_backend.binary_search(domain).is_ok(),
         names: claim.names.to_vec(),
         protected: protected_paths.collect(),

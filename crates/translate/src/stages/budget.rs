@@ -12,9 +12,10 @@ use crate::gateway::route::Route;
 use crate::ingress::admission;
 use crate::ingress::parse::Parsed;
 use crate::objects::{Budget, NamespacedName, ObjectId};
-use crate::tenancy::admission::{Age, Refusal};
+use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, Usage};
 use crate::tenancy::fleet_budget::BudgetContext;
+use crate::tenancy::refusal::Refusal;
 
 /// Returns the cost of the data behind a reference.
 fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
@@ -59,19 +60,14 @@ impl Stages {
     /// the number of checks.
     ///
     /// The settings are its only declared read. A change of data reaches it through [`Stages::scopes_of_namespaces`].
-    pub(crate) fn admit(
-        &mut self,
-        cluster: &ClusterState,
-        scope: &BudgetScope,
-        is_replay: bool,
-    ) -> (BTreeSet<Age>, usize) {
+    pub(crate) fn admit(&mut self, cluster: &ClusterState, scope: &BudgetScope) -> (BTreeSet<Age>, usize) {
         let Some(mut objects) = self.budgets.remove(scope) else { return Default::default() };
         let default = Budget::default();
         let result = objects.settle(&BudgetContext {
             budget: self.budget_of(scope).unwrap_or(&default),
             data: &|id| data(cluster, id),
-            recorded: &|id| cluster.waiting_objects().get(scope, id),
-            is_replay,
+            owners: cluster.owner_table(),
+            recorded: &|namespace| cluster.fleet_shares().get(scope, namespace),
         });
         if !objects.is_empty() {
             self.budgets.insert(scope.clone(), objects);
@@ -79,7 +75,7 @@ impl Stages {
         result
     }
 
-    fn refusal(&self, fleet: &FleetName, age: &Age) -> Option<Refusal> {
+    fn refusal(&self, fleet: &FleetName, age: &Age) -> Option<&Refusal> {
         self.budgets.get(&BudgetScope::of(fleet))?.refusal(age)
     }
 
@@ -87,7 +83,7 @@ impl Stages {
     pub(crate) fn admitted_ingress(&self, key: &NamespacedName) -> Option<Arc<Parsed>> {
         let parsed = self.ingresses.get(key)?.requested.as_ref()?;
         Some(match parsed.fleet.as_ref().and_then(|fleet| self.refusal(fleet, &admission::age(parsed))) {
-            Some(refusal) => Arc::new(admission::refuse(parsed, &refusal)),
+            Some(refusal) => Arc::new(admission::refuse(parsed, refusal)),
             None => Arc::clone(parsed),
         })
     }
@@ -97,7 +93,7 @@ impl Stages {
         let mut route = Arc::clone(self.gateway.requested_routes.get(id)?);
         for scope in route.budget_scopes() {
             if let Some(refusal) = self.budgets.get(&scope).and_then(|budget| budget.refusal(&route.age())) {
-                Arc::make_mut(&mut route).refuse(&scope, &refusal);
+                Arc::make_mut(&mut route).refuse(&scope, refusal);
             }
         }
         Some(route)
@@ -107,7 +103,7 @@ impl Stages {
     pub(super) fn admitted_parent(&self, id: &ObjectId) -> Option<Cow<'_, Parent>> {
         let mut parent = Cow::Borrowed(&**self.gateway.parents.get(id)?);
         if let Some(refusal) = parent.fleet.as_ref().and_then(|fleet| self.refusal(fleet, &parent.age())) {
-            parent.to_mut().refuse(&refusal);
+            parent.to_mut().refuse(refusal);
         }
         Some(parent)
     }

@@ -1,13 +1,13 @@
 //! Admission decides which objects of one namespace fit within its budget in a fleet (ADR 0016).
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cost::Usage;
+use super::refusal::{Allowance, Limit, Refusal};
 use crate::collections::Table;
-use crate::objects::{Budget, ObjectId, ObjectKind};
-
-/// What refused objects may cost beyond the budget, to keep their claims.
-const CLAIMS_BYTES: u64 = 32 << 20;
+use crate::objects::{ObjectId, ObjectKind};
+use crate::owner_table::{OwnerTable, RowId};
 
 /// The number of refused objects that are told the exact excess. It changes with every older object, and each change
 /// rebuilds the output of those that report it.
@@ -32,77 +32,20 @@ impl Age {
     }
 }
 
-/// The limit that an object would exceed, with its value in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Limit {
-    Objects(u64),
-    Data(u64),
-    Fleet(u64),
-}
-
-/// Why an object is not served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
-    pub(crate) limit: Limit,
-    /// The cost of the object, without data.
-    pub(crate) bytes: u64,
-    pub(crate) excess: Option<u64>,
-    /// Whether the object keeps its hosts and paths, which then return 503.
-    pub(crate) keeps_claims: bool,
-}
-
-impl Refusal {
-    /// Describes the cause and the fix.
-    pub(crate) fn message(&self, id: &ObjectId) -> String {
-        let kind = id.kind();
-        let namespace = &id.key().namespace;
-        let cost = size(self.bytes);
-        let over = self.excess.map_or("over".to_owned(), |excess| format!("{} over", size(excess)));
-        let cause = match self.limit {
-            Limit::Objects(limit) => format!(
-                "this {kind} costs {cost}, which puts namespace {namespace} {over} its budget of {}, and older \
-                 objects take precedence; make it smaller, delete other Ingresses or routes, or",
-                size(limit)
-            ),
-            Limit::Data(limit) => format!(
-                "the endpoints, Secrets, ConfigMaps and policies of this {kind} put namespace {namespace} {over} the \
-                 {} that its budget allows for them, and older objects take precedence; remove or shrink some, or",
-                size(limit)
-            ),
-            Limit::Fleet(limit) => {
-                format!("this {kind} costs {cost}, and the fleet has less than that left of its {};", size(limit))
-            }
-        };
-        let claims = if self.keeps_claims { "" } else { "; so much is refused that it does not claim its hosts" };
-        format!("{cause} ask the fleet owner to raise spec.settings.tenancy.budget{claims}")
-    }
-}
-
-/// Formats bytes, rounded up.
-fn size(bytes: u64) -> String {
-    if bytes < 10 << 20 {
-        format!("{} KiB", bytes.div_ceil(1 << 10))
-    } else {
-        format!("{} MiB", bytes.div_ceil(1 << 20))
-    }
-}
-
-/// The limits that follow from the budget of a namespace.
+/// The limits of a namespace, in bytes.
 #[derive(Clone, Copy)]
-struct Limits {
-    objects: u64,
-    /// Separate from `objects`, so that a namespace that is full of objects can still scale up.
-    data: u64,
-    /// For served and refused objects together. A budget below the default does not lower it, so that everything that
-    /// was served before the budget was lowered fails closed.
-    claims: u64,
+pub(crate) struct Limits {
+    /// Its own budget for objects.
+    pub(crate) budget: u64,
+    /// What the fleet has room for of its objects.
+    pub(crate) share: u64,
+    /// The budget of the fleet, for messages.
+    pub(crate) fleet: u64,
 }
 
-impl Limits {
-    fn of(budget: u64) -> Limits {
-        let claims = budget.max(Budget::NAMESPACE_BYTES).saturating_add(CLAIMS_BYTES);
-        Limits { objects: budget, data: budget / 2, claims }
-    }
+/// Returns the limit for data. It is separate, so that a namespace that is full of objects can still scale up.
+fn data_limit(budget: u64) -> u64 {
+    budget / 2
 }
 
 /// Data that objects refer to.
@@ -146,12 +89,12 @@ impl Totals {
         }
     }
 
-    /// Returns the first limit that is exceeded, and by how much. `refused` is the cost of the claims that are kept.
-    fn excess(&self, limits: Limits, refused: u64) -> Option<(Limit, u64)> {
+    /// Returns the first limit that is exceeded, and by how much.
+    fn excess(&self, Limits { budget, share, fleet }: Limits) -> Option<(Limit, u64)> {
         let excesses = [
-            (Limit::Objects(limits.objects), self.objects.saturating_sub(limits.objects)),
-            (Limit::Data(limits.data), self.data.saturating_sub(limits.data)),
-            (Limit::Objects(limits.objects), (self.objects + refused).saturating_sub(limits.claims)),
+            (Limit::Objects(budget), self.objects.saturating_sub(budget)),
+            (Limit::Data(data_limit(budget)), self.data.saturating_sub(data_limit(budget))),
+            (Limit::Fleet(fleet), self.objects.saturating_sub(share)),
         ];
         excesses.into_iter().find(|(_, excess)| *excess > 0)
     }
@@ -169,9 +112,13 @@ pub(crate) struct Admission {
     /// All newer objects, with their last result.
     newer: BTreeMap<Age, (Usage, Option<Refusal>)>,
     /// The cost of all objects, served or not.
-    all_objects: u64,
+    pub(crate) all_objects: u64,
     /// The cost of all their data.
     all_data: u64,
+    /// The cost of the objects that the last [`Admission::decide`] admitted.
+    pub(crate) served_objects: u64,
+    /// The same with their data.
+    pub(crate) served: u64,
 }
 
 impl Admission {
@@ -198,14 +145,14 @@ impl Admission {
         }
     }
 
-    /// Removes an object, and returns its cost if it was present.
+    /// Removes an object, and returns its cost if it was served.
     pub(crate) fn remove(&mut self, age: &Age) -> Option<u64> {
-        let usage = match self.oldest.remove(age) {
+        let (usage, refusal) = match self.oldest.remove(age) {
             Some(usage) => {
                 self.totals.subtract(&usage);
-                usage
+                (usage, None)
             }
-            None => self.newer.remove(age)?.0,
+            None => self.newer.remove(age)?,
         };
         self.all_objects -= usage.bytes;
         for id in &usage.references {
@@ -216,7 +163,7 @@ impl Admission {
                 self.totals.references.remove(id);
             }
         }
-        Some(usage.bytes)
+        refusal.is_none().then_some(usage.bytes)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -238,53 +185,82 @@ impl Admission {
         old != bytes
     }
 
-    /// Returns the most that the namespace costs under a budget, whichever objects are served.
-    pub(crate) fn cost(&self, budget: u64) -> u64 {
-        let limits = Limits::of(budget);
-        self.all_objects.min(limits.claims) + self.all_data.min(limits.data)
+    /// Returns what all objects or all their data ask of a budget, whichever is more, in percent.
+    pub(crate) fn percent_of(&self, budget: u64) -> u64 {
+        (100 * self.all_objects / budget.max(1)).max(100 * self.all_data / data_limit(budget).max(1))
     }
 
     /// Returns the result of the last [`Admission::decide`] for an object.
-    pub(crate) fn refusal(&self, age: &Age) -> Option<Refusal> {
-        self.newer.get(age)?.1
+    pub(crate) fn refusal(&self, age: &Age) -> Option<&Refusal> {
+        self.newer.get(age)?.1.as_ref()
+    }
+
+    /// Returns whether an object is refused only for lack of room in the fleet.
+    pub(crate) fn waits_for_fleet(&self) -> bool {
+        self.newer.values().any(|(_, result)| matches!(result, Some(Refusal { limit: Limit::Fleet(_), .. })))
     }
 
     /// Adds the objects whose result changes to `changed`. Returns the number of objects that were checked.
-    pub(crate) fn decide(&mut self, budget: u64, changed: &mut BTreeSet<Age>) -> usize {
-        let limits = Limits::of(budget);
-        let totals = &mut self.totals;
-        while totals.excess(limits, 0).is_some()
+    pub(crate) fn decide(&mut self, limits: Limits, owners: &OwnerTable, changed: &mut BTreeSet<Age>) -> usize {
+        while self.totals.excess(limits).is_some()
             && let Some((age, usage)) = self.oldest.pop_last()
         {
-            totals.subtract(&usage);
+            self.totals.subtract(&usage);
             self.newer.insert(age, (usage, None));
         }
-        let checked = self.newer.len();
-        let mut refused_objects = 0;
-        let mut refused_bytes = 0;
-        for (age, (usage, result)) in &mut self.newer {
-            totals.add(usage);
-            let mut refusal = None;
-            if let Some((limit, excess)) = totals.excess(limits, refused_bytes) {
-                let keeps_claims = totals.objects + refused_bytes <= limits.claims;
-                totals.subtract(usage);
-                refused_objects += 1;
-                refused_bytes += if keeps_claims { usage.bytes } else { 0 };
-                let excess = (refused_objects <= EXCESSES_MAX).then_some(excess.next_multiple_of(1 << 10));
-                refusal = Some(Refusal { limit, bytes: usage.bytes, excess, keeps_claims });
+
+        let mut excesses = Vec::new();
+        for (usage, _) in self.newer.values() {
+            self.totals.add(usage);
+            let excess = self.totals.excess(limits);
+            if excess.is_some() {
+                self.totals.subtract(usage);
             }
+            excesses.push(excess);
+        }
+        self.served_objects = self.totals.objects;
+        self.served = self.totals.objects + self.totals.data;
+
+        let refusals = self.refusals(&excesses, limits.budget, owners);
+        for ((age, (_, result)), refusal) in self.newer.iter_mut().zip(refusals) {
             if *result != refusal {
                 *result = refusal;
                 changed.insert(age.clone());
             }
         }
+
+        // `totals` must again hold only the objects before the first refused one.
         while let Some(first) = self.newer.first_entry().filter(|first| first.get().1.is_none()) {
             let (age, (usage, _)) = first.remove_entry();
             self.oldest.insert(age, usage);
         }
-        let admitted = self.newer.values().filter(|(_, result)| result.is_none());
-        admitted.for_each(|(usage, _)| totals.subtract(usage));
-        checked
+        for (usage, _) in self.newer.values().filter(|(_, result)| result.is_none()) {
+            self.totals.subtract(usage);
+        }
+        excesses.len()
+    }
+
+    /// Returns the result for each object in `newer`, given the limit that it exceeds.
+    fn refusals(&self, excesses: &[Option<(Limit, u64)>], budget: u64, owners: &OwnerTable) -> Vec<Option<Refusal>> {
+        let newer = || self.newer.values().map(|(usage, _)| usage).zip(excesses);
+        // The table lacks the hosts that are first claimed in this step.
+        let served_hosts = LazyCell::new(|| {
+            let admitted = newer().filter(|(_, excess)| excess.is_none()).map(|(usage, _)| usage);
+            let hosts = self.oldest.values().chain(admitted).flat_map(|usage| &usage.hosts);
+            hosts.filter_map(|host| host.row).collect::<BTreeSet<_>>()
+        });
+        let is_in_use = |id: RowId| owners.get(id).is_some_and(|row| !row.is_released) || served_hosts.contains(&id);
+
+        let mut allowance = Allowance::new(budget);
+        let mut count = 0;
+        let refusals = newer().map(|(usage, excess)| {
+            let (limit, excess) = (*excess)?;
+            count += 1;
+            let is_reported = count <= EXCESSES_MAX && !matches!(limit, Limit::Fleet(_));
+            let excess = is_reported.then_some(excess.next_multiple_of(1 << 10));
+            Some(Refusal { limit, bytes: usage.bytes, excess, kept: allowance.take(usage, is_in_use) })
+        });
+        refusals.collect()
     }
 }
 
@@ -294,32 +270,32 @@ mod tests {
 
     use super::*;
     use crate::objects::NamespacedName;
+    use crate::tenancy::refusal::Kept;
 
-    /// Large enough for a few objects to exceed the limit for claims.
+    /// Large enough for a few objects to exceed the allowance for refused ones.
     const UNIT: u64 = 16 << 20;
 
     fn id(kind: ObjectKind, number: u8) -> ObjectId {
         ObjectId::new(kind, NamespacedName::new("n", number.to_string()))
     }
 
-    /// Checks each object in order against those before it. A refused object has whether it keeps its claims.
+    /// Checks each object in order against those before it. A refused object has whether it keeps its paths.
     fn one_by_one(
         objects: &BTreeMap<Age, Usage>,
         budget: u64,
         sizes: &BTreeMap<ObjectId, u64>,
     ) -> BTreeMap<Age, Option<bool>> {
         let mut served: Vec<&Usage> = Vec::new();
-        let mut claims = 0;
+        let mut refused = 0;
         let results = objects.iter().map(|(age, usage)| {
             let all = || served.iter().chain([&usage]);
             let references: BTreeSet<_> = all().flat_map(|one| &one.references).collect();
-            let keeps_claims = claims + usage.bytes <= budget.max(Budget::NAMESPACE_BYTES) + CLAIMS_BYTES;
-            let fits = keeps_claims
-                && all().map(|one| one.bytes).sum::<u64>() <= budget
+            let keeps_paths = refused == 0 || refused < budget / 4;
+            let fits = all().map(|one| one.bytes).sum::<u64>() <= budget
                 && references.into_iter().map(|id| sizes[id]).sum::<u64>() <= budget / 2;
-            claims += if keeps_claims { usage.bytes } else { 0 };
+            refused += if fits { 0 } else { usage.refused_bytes };
             served.extend(fits.then_some(usage));
-            (age.clone(), (!fits).then_some(keeps_claims))
+            (age.clone(), (!fits).then_some(keeps_paths))
         });
         results.collect()
     }
@@ -327,6 +303,8 @@ mod tests {
     fn usage() -> impl Strategy<Value = Usage> {
         (1..5u64, prop::collection::btree_set(0..6u8, 0..3)).prop_map(|(units, references)| Usage {
             bytes: units * UNIT,
+            refused_bytes: units * UNIT / 2,
+            hosts: Box::default(),
             references: references.into_iter().map(|number| id(ObjectKind::Secret, number)).collect(),
         })
     }
@@ -359,9 +337,10 @@ mod tests {
                         changed.insert(age);
                     }
                 }
-                admission.decide(budget * UNIT, &mut changed);
+                let limits = Limits { budget: budget * UNIT, share: u64::MAX, fleet: 0 };
+                admission.decide(limits, &OwnerTable::default(), &mut changed);
                 for age in changed {
-                    results.insert(age.clone(), admission.refusal(&age).map(|refusal| refusal.keeps_claims));
+                    results.insert(age.clone(), admission.refusal(&age).map(|refusal| refusal.kept == Kept::Paths));
                 }
                 prop_assert_eq!(&results, &one_by_one(&objects, budget * UNIT, &sizes));
             }

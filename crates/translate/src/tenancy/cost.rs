@@ -3,12 +3,15 @@
 //! The constants follow the measurements in `docs/performance.md`, and `tests/it/costliest` searches for objects that
 //! exceed them.
 
-use config::Anchoring;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
-use crate::cluster::ClusterState;
+use config::{Anchoring, Domain};
+
+use crate::cluster::{ClusterState, FleetName};
 use crate::objects::{
     DecodedRoutePolicy, GatewayObjectSpec, NamespacedName, Object, ObjectId, ObjectKind, RoutePolicySpec, json_len,
 };
+use crate::owner_table::{RowId, Scope};
 
 /// An object with its status.
 pub(crate) const OBJECT: u64 = 2_560;
@@ -54,19 +57,38 @@ pub(crate) fn policy_regexes(spec: &RoutePolicySpec) -> u64 {
     bytes.min(config::limits::POLICY_PATTERN_BYTES_MAX as u64)
 }
 
+/// One way in which an object uses a host. Of equal uses by refused objects, one is enough to keep the host closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HostUse {
+    /// The host's row in the owner table, or `None` for the catch-all, which has several.
+    pub(crate) row: Option<RowId>,
+    kind: u64,
+}
+
+impl HostUse {
+    /// `kind` is whatever tells this use from others, such as the listener.
+    pub(crate) fn new(fleet: &FleetName, host: &Domain, kind: impl Hash) -> HostUse {
+        let row = if host.is_any() { None } else { Some(RowId::new(fleet, host, Scope::Host)) };
+        HostUse { row, kind: BuildHasherDefault::<DefaultHasher>::new().hash_one(kind) }
+    }
+}
+
 /// What one object asks of the budget of its namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Usage {
     /// The cost of the object, which depends on no data that it refers to.
     pub(crate) bytes: u64,
+    /// Its cost if it is refused but keeps its paths.
+    pub(crate) refused_bytes: u64,
+    pub(crate) hosts: Box<[HostUse]>,
     /// The objects whose [`data`] counts, once for all that refer to it. Sorted and unique.
     pub(crate) references: Box<[ObjectId]>,
 }
 
 impl Usage {
-    /// Adds the cost of `references` to `bytes`. Data in another namespace does not count, so that its owner cannot
+    /// Adds the cost of `references` to both costs. Data in another namespace does not count, so that its owner cannot
     /// exhaust this namespace's budget.
-    pub(crate) fn new(namespace: &str, bytes: u64, references: impl Iterator<Item = ObjectId>) -> Usage {
+    pub(crate) fn with_references(self, namespace: &str, references: impl Iterator<Item = ObjectId>) -> Usage {
         let mut references: Vec<_> = references.collect();
         references.sort_unstable();
         references.dedup();
@@ -75,9 +97,14 @@ impl Usage {
             _ if id.key().name.is_empty() => 0,
             _ => REFERENCE,
         };
-        let bytes = bytes + references.iter().map(cost).sum::<u64>();
+        let added: u64 = references.iter().map(cost).sum();
         references.retain(|id| *id.key().namespace == *namespace);
-        Usage { bytes, references: references.into() }
+        Usage {
+            bytes: self.bytes + added,
+            refused_bytes: self.refused_bytes + added,
+            references: references.into(),
+            ..self
+        }
     }
 }
 

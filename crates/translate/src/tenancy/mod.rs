@@ -14,4 +14,5 @@ pub(crate) mod fleet_budget;
 pub(crate) mod owner;
 pub(crate) mod port_claims;
 pub(crate) mod port_owner;
+pub(crate) mod refusal;
 pub(crate) mod required_policies;

@@ -59,6 +59,7 @@ impl Route {
             hostname: self.hostname.map(|hostname| hostname.parse().unwrap()),
             exclusive: false,
             trusted: Vec::new(),
+            closes_namespace: false,
             grpc: false,
             matches: vec![Match::stream(key)],
         })

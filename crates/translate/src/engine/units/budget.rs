@@ -8,6 +8,17 @@ use crate::stages::Unit;
 use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, Usage};
 
+/// A budget that is nearly full.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BudgetUsage {
+    /// The ProxyFleet as `NAMESPACE/NAME`, or `NAMESPACE/*` for the Gateways of a namespace that have their own fleets.
+    pub fleet: String,
+    /// `None` for the budget of the whole fleet.
+    pub namespace: Option<String>,
+    /// How much of the budget is asked for. It can be above 100.
+    pub percent: u64,
+}
+
 impl Engine {
     /// Adds an object to a budget, or removes it if there is no `usage`.
     pub(super) fn request_admission(&mut self, scope: &BudgetScope, age: Age, usage: Option<Usage>) {
@@ -21,23 +32,30 @@ impl Engine {
             for scope in self.stages.scopes_of_namespaces.get(&id.key().namespace).into_iter().flat_map(SmallMap::keys)
             {
                 let Some(budget) = self.stages.budgets.get_mut(scope) else { continue };
-                let is_used = budget.data_changed(&id);
-                self.queue.extend(is_used.then(|| Unit::Budget(scope.clone())));
+                if budget.data_changed(&id) {
+                    self.queue.insert(Unit::Budget(scope.clone()));
+                }
             }
         }
     }
 
-    pub(super) fn budget(&mut self, scope: &BudgetScope) {
-        let (changed, checked) = self.stages.admit(&self.cluster, scope, false);
-        self.units_run += checked + changed.len();
-        // An object that was created again has two ages, and only one of them can wait.
-        for age in &changed {
-            self.cluster.waiting_objects_mut().remove(scope, &age.id);
+    fn record_usage(&mut self, scope: &BudgetScope) {
+        let budget = self.stages.budgets.get(scope);
+        self.cluster.fleet_shares_mut().set(scope, budget.map(|budget| budget.waiting.clone()));
+
+        self.nearly_full.remove(scope);
+        for (namespace, percent) in budget.into_iter().flat_map(|budget| budget.nearly_full()) {
+            let fleet = scope.proxy_fleet().map_or_else(|namespace| format!("{namespace}/*"), ToString::to_string);
+            let usage = BudgetUsage { fleet, namespace: namespace.map(str::to_owned), percent };
+            self.nearly_full.entry(scope.clone()).or_default().push(usage);
         }
+    }
+
+    pub(super) fn budget(&mut self, scope: &BudgetScope) {
+        let (changed, checked) = self.stages.admit(&self.cluster, scope);
+        self.units_run += checked + changed.len();
+        self.record_usage(scope);
         for age in changed {
-            if let Some(keeps_claims) = self.stages.budgets.get(scope).and_then(|budget| budget.waits(&age)) {
-                self.cluster.waiting_objects_mut().insert(scope, &age.id, keeps_claims);
-            }
             let id = &age.id;
             match id.kind() {
                 ObjectKind::Ingress => self.set_parsed(id.key(), self.stages.admitted_ingress(id.key())),

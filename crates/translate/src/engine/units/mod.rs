@@ -9,6 +9,7 @@ mod invalidate;
 mod policies;
 mod references;
 
+pub use self::budget::BudgetUsage;
 use super::Engine;
 use crate::stages::Unit;
 

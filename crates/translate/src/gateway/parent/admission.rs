@@ -5,8 +5,9 @@ use crate::gateway::ca_bundle::CaSource;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
 use crate::objects::{ObjectId, ObjectKind, SecretFile};
-use crate::tenancy::admission::{Age, Refusal};
-use crate::tenancy::cost::{self, Usage};
+use crate::tenancy::admission::Age;
+use crate::tenancy::cost::{self, HostUse, Usage};
+use crate::tenancy::refusal::{Kept, Refusal};
 
 /// A listener has a host and a status of its own.
 const LISTENER: u64 = 2 * cost::HOST;
@@ -31,16 +32,25 @@ impl Parent {
         let joined = validations.filter(|(validation, _)| validation.ca_certificate_refs.len() > 1).count();
         let listeners = self.listeners.len() as u64 * LISTENER + (joined * SecretFile::JOINED_BYTES_MAX) as u64;
         let certificates: usize = self.listeners.iter().map(|listener| listener.certificates.len()).sum();
-        Usage::new(namespace, cost::OBJECT + listeners + certificates as u64 * CERTIFICATE, references)
+        let bytes = cost::OBJECT + listeners + certificates as u64 * CERTIFICATE;
+        let hosts = (0..self.listeners.len()).filter_map(|index| self.host_use(index)).collect();
+        Usage { bytes, refused_bytes: bytes, hosts, ..Usage::default() }.with_references(namespace, references)
     }
 
-    /// Closes all listeners. Without a port, a listener claims nothing.
+    /// No listener can stand for another, because each has its own routes.
+    fn host_use(&self, index: usize) -> Option<HostUse> {
+        Some(HostUse::new(self.fleet.as_ref()?, self.listeners[index].domain.as_ref()?, (self.id(), index)))
+    }
+
+    /// Closes all listeners.
     pub(crate) fn refuse(&mut self, refusal: &Refusal) {
         self.refusal = Some(Problem::new(reasons::BUDGET_EXCEEDED, "spec", refusal.message(self.id())));
-        if !refusal.keeps_claims {
-            for listener in &mut self.listeners {
-                listener.container_port = None;
-                listener.validation = None;
+        let Kept::Hosts(kept) = &refusal.kept else { return };
+        for index in 0..self.listeners.len() {
+            self.listeners[index].validation = None;
+            // Without a port, a listener claims nothing.
+            if self.host_use(index).is_none_or(|host| !kept.contains(&host)) {
+                self.listeners[index].container_port = None;
             }
         }
     }

@@ -2,28 +2,30 @@
 
 use std::collections::BTreeSet;
 
-use config::Anchoring;
 use config::limits::MATCHES_MAX;
+use config::{Anchoring, Domain};
 use gateway_types::{ParentReference, ValueMatch};
 
 use super::fragment::ROUTE_BYTES_MAX;
 use super::matches::method_of_any_service;
 use super::spec::{MatchSpec, RouteSpec, RuleSpec};
-use super::{Attachment, Route, parent_id};
-use crate::cluster::ClusterState;
+use super::{Attachment, Route, Site, parent_id};
+use crate::cluster::{ClusterState, FleetName};
 use crate::fleet_name::BudgetScope;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
 use crate::objects::{GatewayObject, GatewayObjectSpec, Object, ObjectId, ObjectKind};
-use crate::tenancy::admission::{Age, Refusal};
-use crate::tenancy::cost::{self, Usage};
+use crate::tenancy::admission::Age;
+use crate::tenancy::cost::{self, HostUse, Usage};
+use crate::tenancy::refusal::{Kept, Refusal};
 
 /// One backend in an action.
 const BACKEND: u64 = 128;
 
 impl Attachment {
-    fn budget_scope(&self) -> Option<BudgetScope> {
-        self.fleet.as_ref().map(BudgetScope::of)
+    /// Returns the fleet if it has this budget.
+    fn fleet_in(&self, scope: &BudgetScope) -> Option<FleetName> {
+        self.fleet.clone().filter(|fleet| BudgetScope::of(fleet) == *scope)
     }
 }
 
@@ -34,47 +36,65 @@ impl Route {
 
     /// Returns the budgets of the route's parents.
     pub(crate) fn budget_scopes(&self) -> BTreeSet<BudgetScope> {
-        self.attachments.iter().filter_map(Attachment::budget_scope).collect()
+        self.attachments.iter().filter_map(|attachment| attachment.fleet.as_ref()).map(BudgetScope::of).collect()
     }
 
     /// Returns what the route asks of a budget.
     pub(crate) fn usage(&self, scope: &BudgetScope) -> Usage {
-        let mut claims = Vec::new();
-        for attachment in self.attachments.iter().filter(|attachment| attachment.budget_scope().as_ref() == Some(scope))
-        {
+        let mut hosts = Vec::new();
+        // The ports of a hostname share one fragment.
+        let mut fragments = BTreeSet::new();
+        for attachment in &self.attachments {
+            let Some(fleet) = attachment.fleet_in(scope) else { continue };
             for site in attachment.sites.iter().flatten() {
-                claims.extend(site.hostnames.iter().map(|(name, _)| (&attachment.fleet, &site.host, name)));
+                hosts.extend(site.hostnames.iter().map(|(name, _)| site.host_use(&fleet, name)));
+                fragments.extend(site.hostnames.iter().map(|(name, _)| (&attachment.fleet, &site.host, name)));
             }
         }
-        // The ports of a hostname share one fragment.
-        let fragments = claims.iter().collect::<BTreeSet<_>>().len() as u64;
+
+        let fragments = fragments.len() as u64;
+        let total = |fragment: u64| {
+            // Larger fragments are cut down.
+            let most = (MATCHES_MAX as u64 + fragments) * cost::PATH + cost::text(ROUTE_BYTES_MAX);
+            cost::OBJECT + hosts.len() as u64 * cost::HOST + (fragments * fragment.max(cost::PATH)).min(most)
+        };
         let rules = self.spec().map(|spec| spec.rules()).unwrap_or_default();
-        let fragment = rules.iter().map(of_rule).sum::<u64>().max(cost::PATH);
-        // Larger fragments are cut down.
-        let most = (MATCHES_MAX as u64 + fragments) * cost::PATH + cost::text(ROUTE_BYTES_MAX);
-        let bytes = cost::OBJECT + claims.len() as u64 * cost::HOST + (fragments * fragment).min(most);
+        let bytes = total(rules.iter().map(of_rule).sum());
+        let refused_bytes = total(rules.iter().map(of_refused_rule).sum());
+        let usage = Usage { bytes, refused_bytes, hosts: hosts.into(), ..Usage::default() };
 
         let namespace = &self.id.key().namespace;
         let services = self.services().into_iter().map(|name| ObjectId::new(ObjectKind::Service, name));
         let policies = self.policy_references().into_iter().map(|name| ObjectId::new(ObjectKind::RoutePolicy, name));
         let of_namespace = [cost::attached_policies(namespace), cost::policy_data(namespace)];
-        Usage::new(namespace, bytes, services.chain(policies).chain(of_namespace))
+        usage.with_references(namespace, services.chain(policies).chain(of_namespace))
     }
 
-    /// Closes the route in the fleets of a budget, or detaches it there if it may not keep its claims.
+    /// Closes the route in the fleets of a budget.
     pub(crate) fn refuse(&mut self, scope: &BudgetScope, refusal: &Refusal) {
         let message = refusal.message(&self.id);
-        for attachment in
-            self.attachments.iter_mut().filter(|attachment| attachment.budget_scope().as_ref() == Some(scope))
-        {
+        for attachment in &mut self.attachments {
+            let Some(fleet) = attachment.fleet_in(scope) else { continue };
             let field = format!("spec.parentRefs[{}]", attachment.index);
-            let problem = Box::new(Problem::new(reasons::BUDGET_EXCEEDED, field, &message));
-            if refusal.keeps_claims {
-                attachment.refusal = Some(problem);
-            } else {
-                attachment.sites = Err(problem);
-            }
+            attachment.refusal = Some(Box::new(Problem::new(reasons::BUDGET_EXCEEDED, field, &message)));
+
+            let (Kept::Hosts(kept), Ok(sites)) = (&refusal.kept, &mut attachment.sites) else { continue };
+            attachment.closes_namespace = true;
+            *sites = sites.iter().filter_map(|site| site.reduced_to(&fleet, kept)).collect();
         }
+    }
+}
+
+impl Site {
+    fn host_use(&self, fleet: &FleetName, name: &Domain) -> HostUse {
+        HostUse::new(fleet, name, (&self.listener.parent, self.listener.index))
+    }
+
+    /// Returns the site with only the hostnames in `kept`, if it has any of them.
+    fn reduced_to(&self, fleet: &FleetName, kept: &BTreeSet<HostUse>) -> Option<Site> {
+        let mut site = self.clone();
+        site.hostnames.retain(|(name, _)| kept.contains(&self.host_use(fleet, name)));
+        (!site.hostnames.is_empty()).then_some(site)
     }
 }
 
@@ -100,12 +120,19 @@ pub(crate) fn estimate_work(cluster: &ClusterState, route: &GatewayObject) -> u6
 fn of_rule(rule: &RuleSpec<'_>) -> u64 {
     let backends: u64 = rule.backends.iter().map(|backend| BACKEND + cost::json(&backend.filters)).sum();
     let action = cost::PATH + cost::json(&rule.filters) + backends;
-    action * rule.matches.len().max(1) as u64 + rule.matches.iter().map(|one| of_match(*one)).sum::<u64>()
+    let matches = rule.matches.iter().map(|one| of_match(*one, |regex| cost::regex(Anchoring::Path, regex)));
+    action * rule.matches.len().max(1) as u64 + matches.sum::<u64>()
 }
 
-fn of_match(spec: MatchSpec<'_>) -> u64 {
+/// Like [`of_rule`], without actions and compiled regexes.
+fn of_refused_rule(rule: &RuleSpec<'_>) -> u64 {
+    let matches = rule.matches.iter().map(|one| of_match(*one, |regex| cost::text(regex.len())));
+    cost::PATH * rule.matches.len().max(1) as u64 + matches.sum::<u64>()
+}
+
+fn of_match(spec: MatchSpec<'_>, of_regex: fn(&str) -> u64) -> u64 {
     let of_text = |kind: Option<&str>, text: Option<&str>| match (kind, text) {
-        (Some("RegularExpression"), Some(pattern)) => cost::regex(Anchoring::Path, pattern),
+        (Some("RegularExpression"), Some(pattern)) => of_regex(pattern),
         _ => cost::text(text.map_or(0, str::len)),
     };
     let of_values = |values: &[ValueMatch]| {
@@ -122,7 +149,7 @@ fn of_match(spec: MatchSpec<'_>) -> u64 {
                 let kind = method.kind.as_deref();
                 let has_service = method.service.as_ref().is_some_and(|service| !service.is_empty());
                 match (kind.unwrap_or("Exact"), &method.method) {
-                    ("Exact", Some(name)) if !has_service => cost::regex(Anchoring::Path, &method_of_any_service(name)),
+                    ("Exact", Some(name)) if !has_service => of_regex(&method_of_any_service(name)),
                     _ => of_text(kind, method.service.as_deref()) + of_text(kind, method.method.as_deref()),
                 }
             });

@@ -78,6 +78,7 @@ pub(super) struct Content<'a> {
 pub(super) fn build(id: ResourceId, route: &ObjectId, mut claims: Claims, content: &Content<'_>) -> Resource {
     let Rules { matches, actions, .. } = content.rules;
     claims.matches = match content.extent {
+        _ if claims.closes_namespace => matches.iter().take(1).cloned().collect(),
         Extent::Whole => matches.clone(),
         Extent::Paths => matches.iter().map(path_only).collect(),
         Extent::CommonPrefix => common_prefix(matches).into_iter().collect(),

@@ -22,7 +22,10 @@ const EXACT: u32 = 3;
 /// The limit of the regexes of a route, which also bounds the time to parse them.
 const REGEX_BYTES_MAX: usize = 4 << 20;
 
-/// The claims of a route, which are the same for all of its parents.
+/// The error for the regexes of a route that is not admitted.
+const UNCHECKED: &str = "the regex is not checked";
+
+/// The claims of a route.
 pub(super) struct RouteMatches {
     /// For each rule, its claims and the first problem among them.
     pub(super) rules: Vec<(Vec<Match>, Option<Problem>)>,
@@ -31,8 +34,9 @@ pub(super) struct RouteMatches {
 }
 
 impl RouteMatches {
-    /// Unless the route `has_claims`, its regexes count as valid and are not compiled, since no budget covers them.
-    pub(super) fn of(route: RouteSpec<'_>, has_claims: bool) -> RouteMatches {
+    /// Unless a budget has admitted the route, its regexes are not parsed. They widen their matches as invalid ones do,
+    /// but are not reported.
+    pub(super) fn of(route: RouteSpec<'_>, is_admitted: bool) -> RouteMatches {
         let metadata = &route.0.metadata;
         let mut patterns = PatternCompiler::new(if metadata.is_quarantined { 0 } else { REGEX_BYTES_MAX });
         let mut rules = Vec::new();
@@ -45,7 +49,7 @@ impl RouteMatches {
                 let key = OrderKey { rank: Vec::new(), created: metadata.creation_timestamp, tie };
                 let field = format!("spec.rules[{index}].matches[{at}]");
                 let (built, invalid) =
-                    build(spec.matches.get(at).copied(), &field, key, has_claims.then_some(&mut patterns));
+                    build(spec.matches.get(at).copied(), &field, key, is_admitted.then_some(&mut patterns));
                 matches.push(built);
                 problem = problem.or(invalid);
                 number += 1;
@@ -87,11 +91,14 @@ fn count(length: usize) -> u32 {
 
 impl Builder<'_> {
     fn refuse(&mut self, part: &str, why: &str) {
-        self.problem.get_or_insert_with(|| Problem::unsupported(format!("{}.{part}", self.field), why));
+        if why != UNCHECKED {
+            self.problem.get_or_insert_with(|| Problem::unsupported(format!("{}.{part}", self.field), why));
+        }
     }
 
     fn check_regex(&mut self, anchoring: Anchoring, text: &str) -> Result<(), String> {
-        self.patterns.as_mut().map_or(Ok(()), |patterns| patterns.check(anchoring, text).map(drop))
+        let Some(patterns) = &mut self.patterns else { return Err(UNCHECKED.to_owned()) };
+        patterns.check(anchoring, text).map(drop)
     }
 
     fn http(&mut self, spec: &HttpMatch) -> Vec<u32> {

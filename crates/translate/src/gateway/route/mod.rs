@@ -50,10 +50,12 @@ pub(crate) struct Attachment {
     /// Whether the Gateway presents a certificate to backends.
     pub(crate) has_client_certificate: bool,
     claim: Claim,
-    /// At least one listener, or why none admits the route.
+    /// The listeners, or why none admits the route. Only a budget can leave the list empty.
     sites: Result<Box<[Site]>, Box<Problem>>,
-    /// Set if the route exceeds a budget in the fleet, and keeps its claims.
+    /// Set if the route exceeds a budget in the fleet.
     refusal: Option<Box<Problem>>,
+    /// See [`config::Claims::closes_namespace`].
+    closes_namespace: bool,
 }
 
 /// A listener that admits the route.
@@ -178,6 +180,7 @@ pub(crate) fn attach(view: &dyn ParentView, id: &ObjectId, object: &Arc<Object>)
             claim: parent.claim.attached(ClaimKind::Route, id.clone(), route.metadata.creation_timestamp),
             sites: sites(view, route, &format!("spec.parentRefs[{index}]"), reference, parent).map_err(Box::new),
             refusal: None,
+            closes_namespace: false,
         })
     });
     let attachments: Box<[_]> = attachments.collect();

@@ -78,8 +78,8 @@ struct Builder<'a> {
     spec: RouteSpec<'a>,
     policies: ListenerPolicies<'a>,
     variants: Vec<Variant<'a>>,
-    /// Built for the first variant, so that regexes are compiled once.
-    matches: Option<RouteMatches>,
+    /// By whether the route is admitted, so that regexes are parsed once.
+    matches: BTreeMap<bool, RouteMatches>,
     placements: BTreeMap<Slot<'a>, Placement>,
     findings: Vec<Finding>,
 }
@@ -94,7 +94,7 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
         spec,
         policies,
         variants: Vec::new(),
-        matches: None,
+        matches: BTreeMap::new(),
         placements: BTreeMap::new(),
         findings,
     };
@@ -269,8 +269,11 @@ impl<'a> Builder<'a> {
             let rules = match route.stream_rules() {
                 Some(specs) => stream::build(&mut backends, route, specs, traffic, context),
                 None => {
-                    let has_claims = self.route.attachments.iter().any(|attachment| attachment.sites.is_ok());
-                    let matches = self.matches.get_or_insert_with(|| RouteMatches::of(self.spec, has_claims));
+                    let has_claims =
+                        self.route.attachments.iter().any(|it| it.fleet == attachment.fleet && it.sites.is_ok());
+                    let is_admitted = has_claims && attachment.refusal.is_none();
+                    let matches =
+                        self.matches.entry(is_admitted).or_insert_with(|| RouteMatches::of(self.spec, is_admitted));
                     rule::build(&mut backends, self.spec, matches, context)
                 }
             };
@@ -454,12 +457,15 @@ impl<'a> Builder<'a> {
             let listeners = ports;
             let exclusive = placement.is_exclusive;
             let grpc = self.route.id.kind() == ObjectKind::GrpcRoute;
+            let closes_namespace =
+                self.route.attachments.iter().any(|it| it.closes_namespace && it.fleet.as_ref() == Some(fleet));
             let claims = Claims {
                 listeners,
                 host: host.clone(),
                 hostname,
                 exclusive,
                 trusted: Vec::new(),
+                closes_namespace,
                 grpc,
                 matches: Vec::new(),
             };

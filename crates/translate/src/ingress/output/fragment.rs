@@ -171,7 +171,7 @@ impl Builder<'_> {
         let name = FragmentName { source: source.clone(), domain: site.name.clone(), variant: String::new() };
         let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
         let many = matches.len() >= LARGE_ROUTES;
-        let claims = Some(claims(site, matches));
+        let claims = Some(Claims { closes_namespace: self.parsed.closes_namespace, ..claims(site, matches) });
         let mut origin: Vec<_> =
             std::mem::take(&mut self.canaries).into_iter().take(CANARIES_NAMED).chain([source]).collect();
         origin.sort();
@@ -237,6 +237,7 @@ fn claims(site: ServedHost<'_>, matches: Vec<Match>) -> Claims {
         hostname: None,
         exclusive: false,
         trusted: Vec::new(),
+        closes_namespace: false,
         grpc: false,
         matches,
     }

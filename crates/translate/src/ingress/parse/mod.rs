@@ -33,6 +33,10 @@ pub(crate) struct Parsed {
     pub(crate) created: i64,
     /// Whether the Ingress only solves ACME challenges.
     is_solver: bool,
+    /// Whether a budget has refused the Ingress, so that no regex of it may reach a proxy.
+    pub(crate) is_over_budget: bool,
+    /// See [`config::Claims::closes_namespace`].
+    pub(crate) closes_namespace: bool,
     /// Whether the fleet refuses ExternalName Services as backends.
     pub(crate) refuses_external_names: bool,
     /// `None` if the fleet of the class is missing or invalid.
@@ -42,7 +46,7 @@ pub(crate) struct Parsed {
     pub(crate) unclaimed: BTreeSet<Domain>,
     /// The routes of a canary, which claims nothing.
     pub(crate) canary_routes: Box<[(Domain, Route)]>,
-    /// The cost of compiling its regexes, in bytes, including those that are invalid or were dropped.
+    /// The cost of its regexes, in bytes, including those that are invalid or were dropped.
     pub(crate) regex_work: usize,
     pub(crate) tls: Vec<TlsEntry>,
     pub(crate) acme: Option<Box<AcmeHosts>>,
@@ -310,6 +314,8 @@ pub(crate) fn read(
     let decides_tls = annotations.routing.passthrough || annotations.access.client_certificates.is_some();
     let mut parsed = Parsed {
         is_solver: !decides_tls && domains.values().all(solves),
+        is_over_budget: false,
+        closes_namespace: false,
         refuses_external_names: rules
             .is_some_and(|rules| !rules.settings.tenancy.external_names.contains(&key.namespace)),
         key: key.clone(),

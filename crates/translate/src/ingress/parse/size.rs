@@ -42,6 +42,21 @@ impl DomainClaim {
         self.routes.iter().map(Route::size).sum()
     }
 
+    /// Makes the aliases return 503 instead of copying the routes of the host.
+    pub(crate) fn disable_aliases(&mut self) {
+        for (_, kind) in self.names.iter_mut().filter(|(_, kind)| kind.copies_routes()) {
+            *kind = AliasKind::Unavailable;
+        }
+    }
+
+    /// Replaces each regex with its literal prefix.
+    pub(crate) fn disable_regexes(&mut self) {
+        let expressions = self.routes.iter_mut().filter_map(|route| route.expression.as_mut());
+        for expression in expressions.filter(|one| !one.is_plain) {
+            Arc::make_mut(expression).disable();
+        }
+    }
+
     /// Replaces all paths with one route for their common literal prefix.
     fn merge_paths(&mut self) {
         let (defaults, paths): (Vec<_>, Vec<_>) =
@@ -86,7 +101,26 @@ impl Parsed {
         let mut ranked: Vec<_> = ranked.collect();
         ranked.sort_unstable();
         let unclaimed: BTreeSet<_> = ranked.into_iter().skip(HOSTS_MAX).map(|(.., name)| name.clone()).collect();
-        for name in &unclaimed {
+        self.remove_hosts(&unclaimed);
+        unclaimed
+    }
+
+    /// Reduces the Ingress to one path on each host, which stands for all routes of its namespace there.
+    pub(crate) fn keep_one_path(&mut self) {
+        self.closes_namespace = true;
+        self.acme = None;
+        self.tls = Vec::new();
+        for (_, claim) in self.domains.iter_mut() {
+            // The modes of the host depend on a regex, or for passthrough on `/`.
+            let regex = claim.routes.iter().find(|route| route.expression.is_some());
+            let root = if self.annotations.routing.passthrough { claim.root() } else { None };
+            claim.routes = Vec::from_iter(root.or(regex).or(claim.routes.first()).cloned());
+        }
+    }
+
+    /// Withdraws the claims for some hosts and aliases.
+    pub(crate) fn remove_hosts(&mut self, unclaimed: &BTreeSet<Domain>) {
+        for name in unclaimed {
             self.domains.remove(name);
         }
         for (_, claim) in self.domains.iter_mut() {
@@ -95,7 +129,6 @@ impl Parsed {
         for entry in &mut self.tls {
             entry.hosts = entry.hosts.iter().filter(|name| !unclaimed.contains(name)).cloned().collect();
         }
-        unclaimed
     }
 
     /// Rejects an Ingress above [`SIZE_MAX`], and reduces its claims to fewer, wider ones that return 503.
@@ -112,11 +145,9 @@ impl Parsed {
         let merges = self.size(|_| 0) > SIZE_MAX;
         self.unclaimed = self.truncate_hosts(is_pinned);
         for (_, claim) in self.domains.iter_mut() {
-            let copies = claim.names.iter_mut().filter(|(_, kind)| kind.copies_routes());
-            copies.for_each(|(_, kind)| *kind = AliasKind::Unavailable);
+            claim.disable_aliases();
             if merges && shares_hosts {
-                let expressions = claim.routes.iter_mut().filter_map(|route| route.expression.as_mut());
-                expressions.filter(|one| !one.is_plain).for_each(|one| Arc::make_mut(one).disable());
+                claim.disable_regexes();
             } else if merges {
                 claim.merge_paths();
             }
