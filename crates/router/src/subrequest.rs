@@ -7,11 +7,23 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use http::{HeaderMap, HeaderName};
 
-/// Has one entry `scalws-PROCESS; for="CLIENT"` for each subrequest that led to a request.
+/// Has one entry `scalws-PROCESS; for="CLIENT"` for each subrequest that led to a request. That of a
+/// [`Purpose::Authentication`] ends with `; purpose=auth`.
 pub const CDN_LOOP: HeaderName = HeaderName::from_static("cdn-loop");
 
 /// A request with more entries is a loop. This allows a mirror to a host whose login service also has authentication.
 pub const DEPTH_MAX: usize = 3;
+
+const AUTHENTICATION: &str = "purpose=auth";
+
+/// Why a subrequest is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Its response is discarded.
+    Mirror,
+    /// Its response decides whether requests are admitted, or has the keys for that.
+    Authentication,
+}
 
 /// One subrequest that led to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +32,8 @@ pub struct Subrequest {
     pub process: u64,
     /// The client of the request that caused it.
     pub client: IpAddr,
+    /// Why it is sent.
+    pub purpose: Purpose,
 }
 
 impl Subrequest {
@@ -33,16 +47,22 @@ impl Subrequest {
 
     /// Parses one entry. Returns `None` for that of another product.
     pub fn parse(entry: &[u8]) -> Option<Subrequest> {
-        let (process, parameter) = str::from_utf8(entry.strip_prefix(b"scalws-")?).ok()?.split_once(';')?;
-        let client = parameter.trim_ascii().strip_prefix("for=")?.trim_matches('"');
-        Some(Subrequest { process: u64::from_str_radix(process, 16).ok()?, client: client.parse().ok()? })
+        let mut parts = str::from_utf8(entry.strip_prefix(b"scalws-")?).ok()?.split(';').map(str::trim_ascii);
+        let process = u64::from_str_radix(parts.next()?, 16).ok()?;
+        let client = parts.next()?.strip_prefix("for=")?.trim_matches('"').parse().ok()?;
+        let purpose = if parts.next() == Some(AUTHENTICATION) { Purpose::Authentication } else { Purpose::Mirror };
+        Some(Subrequest { process, client, purpose })
     }
 }
 
 /// Formats the entry.
 impl fmt::Display for Subrequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "scalws-{:016x}; for=\"{}\"", self.process, self.client)
+        write!(f, "scalws-{:016x}; for=\"{}\"", self.process, self.client)?;
+        match self.purpose {
+            Purpose::Mirror => Ok(()),
+            Purpose::Authentication => write!(f, "; {AUTHENTICATION}"),
+        }
     }
 }
 

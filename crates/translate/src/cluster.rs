@@ -230,7 +230,7 @@ impl ClusterState {
         &mut self.owner_table
     }
 
-    /// Returns the objects that wait for room in a full fleet.
+    /// Returns how full fleets are divided among their namespaces.
     pub fn fleet_shares(&self) -> &FleetShares {
         &self.fleet_shares
     }

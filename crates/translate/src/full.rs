@@ -26,7 +26,7 @@ pub fn translate(cluster: &ClusterState) -> Translation {
     attach_all(cluster, &mut stages);
     parse_all(cluster, &mut stages);
     admit_all(cluster, &mut stages);
-    compile_policies(cluster, &mut stages, &mut translation);
+    compile_policies(cluster, &mut stages);
     resolve_ingresses(cluster, &mut stages);
     resolve_gateway_api(cluster, &mut stages);
     claim_all(cluster, &mut stages);
@@ -145,7 +145,6 @@ fn fleets(cluster: &ClusterState, stages: &mut Stages, translation: &mut Transla
         if state.settings().is_some() {
             translation.fleets.entry(name.clone()).or_default();
         }
-        state.required_policies().iter().for_each(|key| stages.filter_policies.count(&key.namespace, key, true));
         stages.fleets.insert(name, state);
     }
 }
@@ -178,7 +177,6 @@ fn admit_all(cluster: &ClusterState, stages: &mut Stages) {
     for id in gateway_ids(cluster, |kind| kind.is_route()) {
         let Some(route) = stages.admitted_route(&id) else { continue };
         route.entries().iter().for_each(|entry| stages.gateway.claims.add(entry));
-        route.policy_references().iter().for_each(|key| stages.filter_policies.count(&key.namespace, key, true));
         stages.gateway.routes.insert(id, route);
     }
 }
@@ -211,9 +209,6 @@ fn claim_all(cluster: &ClusterState, stages: &mut Stages) {
                 stages.requests.add(&host, &claim.claimant, request);
             }
         }
-        for (host, user) in claims.auth_users {
-            stages.auth_users.or_default(&host).insert(user, ());
-        }
         for (slot, contender) in claims.slots {
             stages.paths.add_path(slot, contender);
         }
@@ -222,9 +217,11 @@ fn claim_all(cluster: &ClusterState, stages: &mut Stages) {
     let assigned = stages.fleets.sorted().into_iter().flat_map(|(name, fleet)| fleet.assigned_hosts(name));
     for unit in keys.cloned().chain(assigned).map(Unit::host).collect::<BTreeSet<_>>() {
         let Unit::Host(_, key) = &unit else { continue };
-        let DecidedHost { owners, served, ingress, listeners } = View::new(cluster, stages, &unit).decide_host(key);
+        let DecidedHost { owners, served, ingress, listeners, is_shared } =
+            View::new(cluster, stages, &unit).decide_host(key);
         stages.hosts.set(key, ingress.map(Arc::new));
         stages.owners.set(key, owners);
+        stages.shared_hosts.set(key, is_shared);
         stages.gateway.served_routes.insert(key.clone(), served);
         stages.gateway.hosts.set(key, listeners);
     }
@@ -294,15 +291,10 @@ fn prepared<'a>(cluster: &'a ClusterState, stages: &'a mut Stages, unit: Unit) -
     View::new(cluster, stages, &unit)
 }
 
-fn compile_policies(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
+fn compile_policies(cluster: &ClusterState, stages: &mut Stages) {
     let ids = gateway_ids(cluster, |kind| kind == ObjectKind::RoutePolicy);
     for namespace in ids.iter().map(|id| id.key().namespace.clone()).collect::<BTreeSet<_>>() {
-        let mut policies = prepared(cluster, stages, Unit::Policies(namespace.clone())).compile_policies(&namespace);
-        policies.find_auth_users(stages.filter_policies.get(&namespace));
-        for (name, user) in &policies.auth_users {
-            stages.policy_auth_users.or_default(name).insert(user.clone(), ());
-        }
-        translation.drafts.extend(policies.drafts.clone());
+        let policies = prepared(cluster, stages, Unit::Policies(namespace.clone())).compile_policies(&namespace);
         stages.route_policies.insert(namespace, policies);
     }
     for id in gateway_ids(cluster, |kind| kind == ObjectKind::BackendTlsPolicy) {
@@ -355,7 +347,7 @@ fn gateway_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mu
         }
         translation.drafts.insert(id, draft);
     }
-    for id in gateway_ids(cluster, |kind| kind == ObjectKind::BackendTlsPolicy) {
+    for id in gateway_ids(cluster, ObjectKind::is_policy) {
         let draft = prepared(cluster, stages, Unit::PolicyStatus(id.clone())).policy_draft(&id);
         translation.drafts.extend(draft.map(|draft| (id, draft)));
     }

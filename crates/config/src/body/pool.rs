@@ -49,6 +49,9 @@ pub struct BackendTls {
     /// Disables certificate verification.
     #[serde(default, skip_serializing_if = "is_default")]
     pub insecure_skip_verify: bool,
+    /// Whether the connections carry subrequests, which a proxy that receives one learns through ALPN.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub subrequests: bool,
     /// No SNI is sent.
     #[serde(default, skip_serializing_if = "is_default")]
     pub without_sni: bool,

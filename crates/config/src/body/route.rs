@@ -37,6 +37,10 @@ pub struct RouteAction {
     /// Returns 403 on plain HTTP, which cannot carry a client certificate, unless `toHttps` redirects.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls_only: bool,
+    /// Whether other namespaces may add routes to the host. Any of them could then respond in place of an
+    /// authentication service, so the route denies the proxies' requests for authentication and keys.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub shared_host: bool,
     /// Access log and tracing options.
     #[serde(default, skip_serializing_if = "is_default")]
     pub recording: Recording,
@@ -66,6 +70,7 @@ impl RouteAction {
             auth_exemptions: Vec::new(),
             response_headers: HeaderChanges::default(),
             tls_only: false,
+            shared_host: false,
             recording: Recording::default(),
             proxy_protocol: None,
             sources: Vec::new(),

@@ -8,7 +8,7 @@ use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 
 use super::{EarlyResponse, Policy};
-use crate::subrequest::{self, Subrequest};
+use crate::subrequest::{self, Purpose, Subrequest};
 use crate::{Access, Destination, Networks, RequestInfo, cors, redirect};
 
 /// One check of a route. A number is an index into [`RouteChecks::policies`].
@@ -69,6 +69,7 @@ impl CheckedRequest<'_> {
 pub struct RouteChecks<P> {
     to_https: Option<ToHttps>,
     tls_only: bool,
+    shared_host: bool,
     destination: Option<Destination>,
     /// `None` if one of them is not live.
     policies: Option<Box<[Arc<Policy<P>>]>>,
@@ -83,6 +84,7 @@ impl<P> RouteChecks<P> {
         RouteChecks {
             to_https: route.to_https.clone(),
             tls_only: route.tls_only,
+            shared_host: route.shared_host,
             destination: Destination::of(&route.action),
             policies: route.policies.iter().map(live).collect(),
             auth_exemptions: route.policies.iter().enumerate().filter_map(exemption).collect(),
@@ -92,6 +94,11 @@ impl<P> RouteChecks<P> {
     /// Returns whether all policies are live.
     pub fn is_live(&self) -> bool {
         self.policies.is_some()
+    }
+
+    /// See [`RouteAction::shared_host`].
+    pub fn is_on_shared_host(&self) -> bool {
+        self.shared_host
     }
 
     /// Returns the policies, outermost first, or none if one of them is not live.
@@ -158,6 +165,9 @@ impl<P> RouteChecks<P> {
     fn check_route(&self, request: &CheckedRequest<'_>) -> Result<(), EarlyResponse> {
         if request.subrequests.len() > subrequest::DEPTH_MAX {
             return Err(EarlyResponse::Loop);
+        }
+        if self.shared_host && request.subrequests.last().is_some_and(|last| last.purpose == Purpose::Authentication) {
+            return Err(EarlyResponse::SharedHost);
         }
         // Redirect before authenticating, so that passwords are never requested in plain text.
         if let Some(to) = &self.to_https

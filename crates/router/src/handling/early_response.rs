@@ -34,6 +34,8 @@ pub enum EarlyResponse {
     RouteNotLive,
     #[error("a loop of subrequests; check the authentication and mirror URLs")]
     Loop,
+    #[error("an authentication or key URL names a host that namespaces share; assign it in tenancy.domains")]
+    SharedHost,
     #[error("the route redirects to HTTPS")]
     ToHttps { status: u16, location: String },
     #[error("the route requires TLS")]
@@ -97,9 +99,10 @@ impl EarlyResponse {
             EarlyResponse::NoHost | EarlyResponse::NoRoute => StatusCode::NOT_FOUND,
             EarlyResponse::TooLargeToAuthorize(_) => StatusCode::PAYLOAD_TOO_LARGE,
             EarlyResponse::OtherListener | EarlyResponse::NoHttps => StatusCode::MISDIRECTED_REQUEST,
-            EarlyResponse::HostNotLive | EarlyResponse::RouteNotLive | EarlyResponse::PolicyNotLive => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
+            EarlyResponse::HostNotLive
+            | EarlyResponse::RouteNotLive
+            | EarlyResponse::PolicyNotLive
+            | EarlyResponse::SharedHost => StatusCode::SERVICE_UNAVAILABLE,
             EarlyResponse::Loop => StatusCode::LOOP_DETECTED,
         }
     }
@@ -123,6 +126,7 @@ impl EarlyResponse {
             EarlyResponse::OtherListener | EarlyResponse::NoHttps => Reason::Misdirected,
             EarlyResponse::HostNotLive | EarlyResponse::RouteNotLive | EarlyResponse::PolicyNotLive => Reason::NotLive,
             EarlyResponse::Loop => Reason::Loop,
+            EarlyResponse::SharedHost => Reason::SharedHost,
         }
     }
 

@@ -75,6 +75,8 @@ reasons! {
     JwtError = "jwt_error",
     /// Subrequests lead back to the proxy.
     Loop = "loop",
+    /// A request for authentication or keys is for a host that namespaces share.
+    SharedHost = "shared_host",
     /// The host, the route or one of its policies is refused or could not be loaded.
     NotLive = "not_live",
     /// The password was not verified in time.

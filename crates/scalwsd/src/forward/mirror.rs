@@ -8,6 +8,7 @@ use http::header::HOST;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Request};
 use router::RequestInfo;
+use router::subrequest::Purpose;
 use tokio::sync::Semaphore;
 
 use crate::budget;
@@ -64,7 +65,7 @@ impl MirrorRequest<'_> {
         *copy.uri_mut() = self.target.map_or_else(|| original.uri().clone(), Into::into);
         *copy.headers_mut() = original.headers().clone();
         copy.headers_mut().extend(self.headers);
-        origin.mark_subrequest(copy.headers_mut());
+        origin.mark_subrequest(copy.headers_mut(), Purpose::Mirror);
         let pool = Arc::clone(&self.mirror.pool);
         let slots = Arc::clone(&self.mirror.slots);
         let start = move |body| drop(budget::spawn(send(pool, slots, copy.map(|()| body))));

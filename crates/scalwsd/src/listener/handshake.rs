@@ -17,7 +17,7 @@ use super::shutdown::stopped;
 use super::stream::Stream;
 use crate::budget::{Cost, MeteredStream};
 use crate::handler::Proxy;
-use crate::protocol::headers::subrequest::ALPN_MARK;
+use crate::protocol::headers::subrequest::TlsMark;
 use crate::protocol::http1::Connection;
 use crate::snapshot::{Handshake, Protocol, is_unrouted_stream};
 use crate::tls::Server;
@@ -90,8 +90,8 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
         Handshake::Close => return Some(Decision::Close),
         Handshake::Refuse => return None,
     };
-    let is_subrequest = hello.alpn().is_some_and(|mut protocols| protocols.any(|protocol| protocol == ALPN_MARK));
-    let stream = Stream::route(proxy, &snapshot, accepted, Some(name), is_subrequest);
+    let mark = hello.alpn().and_then(|mut protocols| protocols.find_map(TlsMark::parse));
+    let stream = Stream::route(proxy, &snapshot, accepted, Some(name), mark);
     Some(stream.map_or(Decision::Close, |stream| Decision::Stream { stream: Box::new(stream), server }))
 }
 

@@ -9,7 +9,7 @@ use tokio_util::io::{InspectReader, InspectWriter};
 use super::connection::Accepted;
 use crate::budget::{Cost, EVICTED, MeteredStream};
 use crate::handler::Proxy;
-use crate::protocol::headers::subrequest::Subrequest;
+use crate::protocol::headers::subrequest::{Subrequest, TlsMark};
 use crate::protocol::http1::Connection;
 use crate::protocol::http2::enable_keepalive;
 use crate::protocol::pipe::pipe;
@@ -30,12 +30,12 @@ pub(super) struct Stream {
     backend: Backend,
     /// The SNI; `None` on a raw listener.
     server_name: Option<Box<str>>,
-    is_subrequest: bool,
+    mark: Option<TlsMark>,
 }
 
 /// Serves a connection of a raw listener.
 pub(super) async fn serve_raw(proxy: &Proxy, socket: MeteredStream, accepted: Box<Accepted>) {
-    let stream = Stream::route(proxy, &proxy.snapshot.load(), &accepted, None, false);
+    let stream = Stream::route(proxy, &proxy.snapshot.load(), &accepted, None, None);
     if let Some(mut stream) = stream
         && stream.prepare(&socket).await
     {
@@ -43,9 +43,13 @@ pub(super) async fn serve_raw(proxy: &Proxy, socket: MeteredStream, accepted: Bo
     }
 }
 
-/// Checks the address lists of a route. The client of a subrequest is unknown, so it passes no allow list.
-fn admit<'a>(route: StreamRoute<'a>, accepted: &Accepted, is_subrequest: bool) -> Result<StreamRoute<'a>, Refusal> {
-    if is_subrequest {
+/// Checks the address lists of a route. Neither the purpose nor the client of a subrequest is known, so it may be for
+/// authentication, and that of a tenant passes no allow list.
+fn admit<'a>(route: StreamRoute<'a>, accepted: &Accepted, mark: Option<TlsMark>) -> Result<StreamRoute<'a>, Refusal> {
+    if mark.is_some() && route.route.checks.is_on_shared_host() {
+        return Err(Refusal::SHARED_HOST);
+    }
+    if mark == Some(TlsMark::Restricted) {
         route.admit(Subrequest::NO_CLIENT)?;
     }
     route.admit(accepted.client.ip())
@@ -58,7 +62,7 @@ impl Stream {
         snapshot: &Snapshot,
         accepted: &Accepted,
         server_name: Option<&str>,
-        is_subrequest: bool,
+        mark: Option<TlsMark>,
     ) -> Option<Stream> {
         let Accepted { client, listener, accepted_by, .. } = accepted;
         let protocol = if server_name.is_some() { StreamProtocol::Tls } else { StreamProtocol::Tcp };
@@ -70,12 +74,12 @@ impl Stream {
             if !route.is_logged() {
                 record.format = AccessLogFormat::Off;
             }
-            let backend = admit(route, accepted, is_subrequest).and_then(StreamRoute::pick);
+            let backend = admit(route, accepted, mark).and_then(StreamRoute::pick);
             record.series = route.series(backend.as_ref().ok());
             backend
         });
         let backend = backend.inspect_err(|refusal| record.set_refused(&(*refusal).into())).ok()?;
-        Some(Stream { record, backend, server_name: server_name.map(Box::from), is_subrequest })
+        Some(Stream { record, backend, server_name: server_name.map(Box::from), mark })
     }
 
     /// Enables TCP keepalive. Returns `false` if the pool is empty, so that no TLS handshake is started in vain.
@@ -170,6 +174,6 @@ impl Stream {
 
     fn check(&self, snapshot: &Snapshot, accepted: &Accepted) -> Result<(), Refusal> {
         let route = snapshot.stream_route(accepted.listener, self.server_name.as_deref())?;
-        admit(route, accepted, self.is_subrequest)?.current_pool(&self.backend.name).map(drop)
+        admit(route, accepted, self.mark)?.current_pool(&self.backend.name).map(drop)
     }
 }

@@ -168,6 +168,9 @@ impl SubrequestRouter for MatchedHost<'_> {
             .map_err(|e| e.to_string())?;
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;
+        if route.checks.is_on_shared_host() {
+            return Err(router::EarlyResponse::SharedHost.to_string());
+        }
         let admits = |client| route.checks.admits_subrequest(&RequestInfo { client, ..*info });
         if !origin.clients().all(admits) {
             return Err(

@@ -25,6 +25,8 @@ impl Refusal {
     pub(crate) const DENIED: Refusal =
         Refusal::new(Reason::Address, StatusCode::FORBIDDEN, "the client address is not allowed");
     pub(crate) const NO_MEMBER: Refusal = Refusal::unavailable(Reason::NoEndpoints, "the pool has no members");
+    pub(crate) const SHARED_HOST: Refusal =
+        Refusal::unavailable(Reason::SharedHost, "a subrequest is for a host that namespaces share");
     const NO_ROUTE: Refusal = Refusal::new(Reason::NoRoute, StatusCode::NOT_FOUND, "no such route");
     const NOT_LIVE: Refusal = Refusal::unavailable(Reason::NotLive, "the route or one of its policies is not live");
 

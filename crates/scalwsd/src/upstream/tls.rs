@@ -26,7 +26,7 @@ use x509_parser::extensions::GeneralName;
 use super::member::ConnectError;
 use super::member_stream::MemberStream;
 use crate::budget::{self, BackendId, Cost, TlsRole};
-use crate::protocol::headers::subrequest::ALPN_MARK;
+use crate::protocol::headers::subrequest::TlsMark;
 use crate::protocol::socket::Socket;
 use crate::resource::{Fault, Keys};
 use crate::tls::ca_bundle::{CaBundle, is_valid_at};
@@ -70,7 +70,9 @@ impl MemberTls {
             UpstreamProtocol::Raw => Vec::new(),
         };
         if is_restricted {
-            alpn.push(ALPN_MARK.to_vec());
+            alpn.push(TlsMark::Restricted.protocol().to_vec());
+        } else if tls.subrequests {
+            alpn.push(TlsMark::Trusted.protocol().to_vec());
         }
         let name = ServerName::try_from(tls.server_name.clone())
             .map_err(|e| Fault::invalid(format!("tls.serverName: {e}")))?;

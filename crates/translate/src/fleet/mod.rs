@@ -24,10 +24,8 @@ use crate::ingress::class;
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{Condition, Draft, Finding, HostKey, Served, reasons};
 use crate::objects::{
-    FleetListener, FleetProtocol, FleetTemplate, NamespacedName, Object, ObjectId, ObjectKind, ProxyFleet, Workload,
-    WorkloadKind,
+    FleetListener, FleetProtocol, FleetTemplate, Object, ObjectId, ObjectKind, ProxyFleet, Workload, WorkloadKind,
 };
-use crate::tenancy::required_policies;
 
 /// The ports of a ProxyFleet without `spec.listeners`.
 const DEFAULT: FleetSettings = FleetSettings { http_port: 80, https_port: 443 };
@@ -48,10 +46,6 @@ impl FleetState {
         }
         let Some(rules) = self.rules() else { return Vec::new() };
         rules.domains.assigned_hosts().map(|domain| HostKey { fleet: name.clone(), domain }).collect()
-    }
-
-    pub(crate) fn required_policies(&self) -> BTreeSet<NamespacedName> {
-        self.rules().into_iter().flat_map(|rules| required_policies::all(&rules.settings.tenancy)).collect()
     }
 
     pub(crate) fn rules(&self) -> Option<&Rules> {
@@ -151,7 +145,7 @@ pub(crate) fn of_template(template: &FleetTemplate) -> FleetState {
 /// Routes are bound by the same access control as Ingresses, or tenants could avoid it by writing a route.
 fn gateway_fleet(ports: FleetPorts, rules: &Rules) -> GatewayFleet {
     // Any route that a listener admits could take that path and admit every request.
-    let on_request_host = rules.global_auth.as_ref().filter(|auth| auth.host.is_none()).map(|_| {
+    let on_request_host = rules.global_auth.as_ref().filter(|auth| auth.server.is_none()).map(|_| {
         "the fleet's globalAuth.url uses $host, which cannot be enforced on routes; contact the fleet owner".to_owned()
     });
     GatewayFleet {

@@ -15,6 +15,11 @@ pub(crate) enum Namespaces {
 }
 
 impl Namespaces {
+    /// Returns whether the set can have namespaces other than that of its object.
+    pub(crate) fn has_others(&self) -> bool {
+        matches!(self, Namespaces::All | Namespaces::Selector(_))
+    }
+
     /// Reads the `namespaces` at `field`. With a problem, the set lacks the invalid conditions: its objects must not be
     /// served, but keep their claims.
     pub(crate) fn read(

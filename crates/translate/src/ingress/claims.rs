@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use config::Domain;
 
-use super::annotations::{AuthPath, AuthService, External};
 use super::hosts::{Mode, ModeRequest, ProtectedPath};
 use super::parse::{DomainClaim, Parsed};
 use super::path_claims::{Contender, PathKind, PathSlot};
 use super::regex;
 use super::tls::TlsChoices;
-use crate::model::{Claimant, HostClaim, HostKey};
+use crate::model::{HostClaim, HostKey};
 
 /// The entries of one Ingress in the claim indexes.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,8 +18,6 @@ pub(crate) struct Registration {
     pub(crate) hosts: BTreeMap<HostKey, (HostClaim, Option<Arc<ModeRequest>>)>,
     /// Sorted and unique.
     pub(crate) slots: Vec<(PathSlot, Contender)>,
-    /// The entries in [`super::hosts::AuthUsers`], for each host that decides on authentication and its wildcard.
-    pub(crate) auth_users: Vec<(HostKey, (AuthPath, Claimant))>,
 }
 
 impl Registration {
@@ -46,23 +43,8 @@ impl Registration {
         let mut slots: Vec<_> = parsed.slots().collect();
         slots.sort_unstable();
         slots.dedup();
-        Registration { hosts: hosts.collect(), slots, auth_users: auth_users(parsed, choices) }
+        Registration { hosts: hosts.collect(), slots }
     }
-}
-
-fn auth_users(parsed: &Parsed, choices: Option<&TlsChoices>) -> Vec<(HostKey, (AuthPath, Claimant))> {
-    let policies = choices.into_iter().flat_map(|choices| &choices.resolved().route_policies);
-    let of_policies =
-        policies.flat_map(|(_, policy)| &policy.servers).map(|(to, target)| AuthService::new(Some(to), target));
-    let services = parsed.annotations.access.external.iter().map(External::service).chain(of_policies);
-    let mut users = Vec::new();
-    for AuthService { host, path } in services.flatten() {
-        // A canary has no hosts, and its `auth-url` is not used.
-        let Some(key) = parsed.hosts().next().zip(host).map(|(own, host)| own.with(&host)) else { continue };
-        let user = (path, Claimant { weak: false, created: parsed.created, source: parsed.key.clone() });
-        users.extend(key.parent().into_iter().chain([key]).map(|key| (key, user.clone())));
-    }
-    users
 }
 
 /// A rejected Ingress keeps its modes, or the requests that they match would reach other routes.
@@ -85,7 +67,6 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
         },
         literal: route.expression.is_none() && !route.merged,
     });
-    let auth = annotations.access.external.as_ref().and_then(External::service);
     // Without its subject pattern, the setting would admit more clients.
     let has_subject = resolved.client_auth.as_ref().is_some_and(|(auth, _)| auth.subject.is_some());
     let lacks_subject = is_invalid("/auth-tls-match-cn") || (parsed.is_over_budget && has_subject);
@@ -97,7 +78,6 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
         lacks_passthrough_backend: resolved.hosts_without_passthrough_backend.binary_search(domain).is_ok(),
         names: claim.names.to_vec(),
         protected: protected_paths.collect(),
-        auth_path: auth.filter(|auth| auth.host.is_none()).map(|auth| auth.path),
     };
     let can_pass = !domain.is_any() && claim.root().is_some();
     let modes = [

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use super::annotations::{self, Annotations, AuthService, External, Rejection};
+use config::Domain;
+
+use super::annotations::{self, Annotations, External, Rejection};
 use super::fleet_headers::FleetHeaders;
 use crate::cluster::{FleetName, FleetSettings};
 use crate::objects::{BadSetting, NamespacedName, ObjectId, ProxyFleet, ProxySettings, StringMap};
 use crate::references::grant::GrantView;
 use crate::references::policy_chain::FleetPolicies;
-use crate::tenancy::domains::Domains;
+use crate::tenancy::domains::{Assignment, Domains};
 
 /// Read access to fleets.
 pub(crate) trait FleetView: GrantView {
@@ -34,8 +36,7 @@ pub(crate) struct Rules {
     pub(crate) request_headers: FleetHeaders,
     pub(crate) response_headers: FleetHeaders,
     pub(crate) domains: Domains,
-    /// The service of `globalAuth`.
-    pub(crate) global_auth: Option<AuthService>,
+    pub(crate) global_auth: Option<External>,
     /// The invalid settings.
     pub(crate) bad: Vec<BadSetting>,
     /// Rejects every Ingress if an access control setting is invalid.
@@ -81,12 +82,17 @@ impl Rules {
                 &mut bad,
             ),
             domains: Domains::new(&settings.tenancy),
-            global_auth: global_auth.as_ref().and_then(External::service),
+            global_auth,
             bad,
             closed,
             plain: Arc::new(plain),
             settings: ProxySettings { blocked_source_ranges: Vec::new(), ..settings },
         }
+    }
+
+    /// Returns whether `crossNamespacePaths` lets any namespace add paths to a host.
+    pub(crate) fn shares_host(&self, host: &Domain) -> bool {
+        self.settings.tenancy.cross_namespace_paths && matches!(self.domains.find(host), Assignment::Open)
     }
 
     /// Parses the annotations of an Ingress in `namespace`.

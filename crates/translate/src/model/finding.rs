@@ -97,6 +97,8 @@ reasons! {
     PASSTHROUGH = "Passthrough";
     /// The object would exceed the budget of its namespace or fleet.
     BUDGET_EXCEEDED = "BudgetExceeded";
+    /// An authentication or key URL names a host to which other namespaces may add routes.
+    AUTH_HOST_SHARED = "AuthHostShared";
     /// A host is not a valid DNS name.
     HOST_INVALID = "HostInvalid";
     /// A path cannot be matched as it is written.

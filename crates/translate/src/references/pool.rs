@@ -143,8 +143,12 @@ pub(crate) fn of_server(
     restriction: Option<Restriction>,
     unverified: bool,
 ) -> Resource {
-    let tls =
-        BackendTls { server_name: server.host.clone(), insecure_skip_verify: unverified, ..BackendTls::default() };
+    let tls = BackendTls {
+        server_name: server.host.clone(),
+        insecure_skip_verify: unverified,
+        subrequests: true,
+        ..BackendTls::default()
+    };
     let tls = server.https.then_some(tls);
     resource(name, Vec::new(), PoolBody { members, protocol: UpstreamProtocol::Http1, tls, restriction })
 }

@@ -41,8 +41,8 @@ pub(crate) struct Compiled {
     pub(crate) auth_request_headers: Vec<(String, Template)>,
     /// The names of the response headers that are changed, in lower case.
     pub(crate) response_header_names: Vec<String>,
-    /// The URLs of the authentication service and the key set.
-    pub(crate) servers: Vec<(Server, Template)>,
+    /// The servers of the authentication service and the key set.
+    pub(crate) servers: Vec<Server>,
     pub(crate) has_rules: bool,
     /// Whether it has limits, CORS, header changes or settings for forwarding, which have no effect on a stream.
     pub(crate) has_http_settings: bool,

@@ -9,18 +9,15 @@ mod forwarding;
 pub(crate) mod references;
 mod rules;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::Domain;
 use gateway_types::ParentReference;
 
 use self::compile::ReferencedFiles;
 use self::references::FileReader;
-use crate::collections::SmallMap;
 use crate::gateway::problem::{DraftParts, Problem, condition};
-use crate::ingress::annotations::{AuthPath, AuthService};
-use crate::model::{Claimant, Draft, Finding, GatewayStatus, ParentDraft, Served, reasons, shorten, wildcard_of};
+use crate::model::{Draft, Finding, GatewayStatus, ParentDraft, Served, reasons, shorten};
 use crate::objects::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId};
 use crate::references::grant::{GrantView, Referrer};
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
@@ -43,30 +40,7 @@ pub(crate) struct NamespacePolicies {
     pub(crate) by_name: BTreeMap<NamespacedName, Arc<RoutePolicy>>,
     pub(crate) by_target: BTreeMap<ObjectId, TargetPolicies>,
     pub(crate) drafts: BTreeMap<ObjectId, Arc<Draft>>,
-    /// See [`NamespacePolicies::find_auth_users`].
-    pub(crate) auth_users: BTreeSet<(Domain, (AuthPath, Claimant))>,
     compilations: BTreeMap<NamespacedName, Compilation>,
-}
-
-impl NamespacePolicies {
-    /// Lists the authentication and key URLs of the policies that have targets or are `in_filters` of routes or fleets,
-    /// each for its host and for the wildcard that covers it. An Ingress registers those of its policies itself.
-    pub(crate) fn find_auth_users(&mut self, in_filters: Option<&SmallMap<NamespacedName, u32>>) {
-        for (key, Compilation { object, result, .. }) in &self.compilations {
-            let Ok(compiled) = result else { continue };
-            let has_targets = decoded(object).is_some_and(|(_, policy)| !policy.spec.target_refs.is_empty());
-            if !has_targets && in_filters.is_none_or(|names| !names.contains(key)) {
-                continue;
-            }
-            let user = Claimant { weak: false, created: object.metadata().creation_timestamp, source: key.clone() };
-            for (server, target) in &compiled.servers {
-                let service = AuthService::new(Some(server), target);
-                let Some(AuthService { host: Some(host), path }) = service else { continue };
-                let names = wildcard_of(&host).into_iter().chain([host]);
-                self.auth_users.extend(names.map(|name| (name, (path.clone(), user.clone()))));
-            }
-        }
-    }
 }
 
 /// The result of the compiler with its inputs, so that a change of one policy does not compile the others again.
@@ -142,8 +116,7 @@ pub(crate) fn build(
             (_, problem) => Err(problem.iter().map(|it| format!("{}: {}", it.field, it.message)).collect()),
         };
         let servers = compiled.iter().flat_map(|compiled| &compiled.servers);
-        let targets =
-            servers.map(|(to, _)| SubrequestTarget::new(view, Referrer::route_policy(namespace), to)).collect();
+        let targets = servers.map(|to| SubrequestTarget::new(view, Referrer::route_policy(namespace), to)).collect();
         let result = Arc::new(RoutePolicy { key: key.clone(), compiled, targets });
         // An invalid policy keeps its targets, so that they fail closed.
         for (target, section) in object.policy_targets() {

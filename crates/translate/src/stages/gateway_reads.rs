@@ -115,6 +115,9 @@ pub(super) fn policy(cluster: &ClusterState, id: &ObjectId) -> Vec<Key> {
 }
 
 pub(super) fn policy_status(cluster: &ClusterState, id: &ObjectId) -> Vec<Key> {
+    if let Some((_, policy)) = cluster.object(id).and_then(|object| route_policy::decoded(object)) {
+        return references::servers(&policy.spec).filter_map(|server| Key::shared_host(&server)).collect();
+    }
     let targets = cluster.gateway_object(id).map(backend_tls::targets).unwrap_or_default();
     let services = targets.into_iter().flat_map(|to| [Key::Backend(to.service.clone()), Key::TlsPolicies(to.service)]);
     services.chain([Key::Attached(id.clone())]).collect()

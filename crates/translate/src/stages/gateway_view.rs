@@ -20,11 +20,15 @@ use crate::gateway::route::output::{self, Fragments, RouteOutput, RouteView};
 use crate::gateway::route::policies::PolicyView;
 use crate::gateway::route::{self, Route};
 use crate::gateway::uncovered;
+use crate::ingress::output::OutputView as _;
 use crate::model::{Draft, Finding, HostKey};
-use crate::objects::{FleetTemplate, GatewayObject, NamespacedName, Object, ObjectId, ObjectKind, StringMap};
+use crate::objects::{
+    FINDINGS_MAX, FleetTemplate, GatewayObject, NamespacedName, Object, ObjectId, ObjectKind, StringMap,
+};
 use crate::references::route_policy::TargetPolicies;
 use crate::route_policy::{self, NamespacePolicies, TargetView};
 use crate::tenancy::port_owner::PortOwner;
+use crate::tenancy::shared_hosts;
 
 /// Each function returns `None` if its object is missing or does not belong to this controller.
 impl View<'_> {
@@ -72,8 +76,20 @@ impl View<'_> {
         uncovered::findings(object, self.cluster.detached_policies().get(id), self.policies_of(id))
     }
 
-    /// In a cluster, a policy belongs to this controller only while one of its routes uses a Service of the policy.
     pub(crate) fn policy_draft(&self, id: &ObjectId) -> Option<Arc<Draft>> {
+        let Some((_, policy)) = route_policy::decoded(self.cluster.object(id)?) else {
+            return self.tls_policy_draft(id);
+        };
+        let mut draft = Arc::clone(self.stages.route_policies.get(&id.key().namespace)?.drafts.get(id)?);
+        let servers = route_policy::references::servers(&policy.spec);
+        for host in servers.filter_map(|server| self.shared_host(&server)).take(FINDINGS_MAX) {
+            Arc::make_mut(&mut draft).findings.push(shared_hosts::finding("spec", &host));
+        }
+        Some(draft)
+    }
+
+    /// In a cluster, a policy belongs to this controller only while one of its routes uses a Service of the policy.
+    fn tls_policy_draft(&self, id: &ObjectId) -> Option<Arc<Draft>> {
         self.reads(|| Key::Attached(id.clone()));
         let gateways = self.stages.gateway.ancestors.get(id.key());
         let policy = self.stages.gateway.policies.get(id.key())?;

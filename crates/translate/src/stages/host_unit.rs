@@ -28,6 +28,8 @@ pub(crate) struct DecidedHost {
     pub(crate) served: SmallSet<(ListenerName, CompactString)>,
     pub(crate) ingress: Option<HostState>,
     pub(crate) listeners: Option<ListenerHosts>,
+    /// See [`crate::tenancy::shared_hosts`].
+    pub(crate) is_shared: bool,
 }
 
 impl View<'_> {
@@ -66,7 +68,6 @@ impl View<'_> {
                 delegates: BTreeSet::new(),
                 shares_hosts: rules.settings.tenancy.cross_namespace_paths,
                 has_one_gateway,
-                is_auth_host: rules.global_auth.as_ref().is_some_and(|auth| auth.host.as_ref() == Some(&key.domain)),
             };
             in_scope().for_each(|(_, claims)| grants.delegate(&key.domain, claims));
             let ingress = ownership.as_ref().ok().and_then(|owner| ingresses?.of(&owner.namespace)?.oldest());
@@ -92,9 +93,11 @@ impl View<'_> {
                 for namespace in served.into_iter() {
                     _ = decided.served.insert((port, namespace.into()), ())
                 }
+                decided.is_shared |= owner.is_shared;
                 owners.ports.insert(port, (scope, owner));
             }
             if ingresses.is_some() {
+                decided.is_shared |= ingress.is_some() && rules.shares_host(&key.domain);
                 decided.ingress = hosts::decide(self, key, &ownership, &owners, &is_allowed);
             }
             owners.scopes.insert(scope, Arc::new(ownership));

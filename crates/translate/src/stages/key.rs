@@ -46,10 +46,8 @@ pub(crate) enum Key {
     /// The certificates and resolved annotations of an Ingress.
     Tls(NamespacedName),
     Claims(HostKey),
-    /// The Ingresses whose `auth-url` names a host.
-    AuthUsers(HostKey),
-    /// The RoutePolicies of routes whose authentication or key URL names a host.
-    PolicyAuthUsers(Domain),
+    /// The fleets in which namespaces share a host.
+    SharedHost(Domain),
     /// The decisions of main Ingresses for a canary.
     Decisions(NamespacedName),
     /// The contenders and canary candidates for a path.
@@ -89,6 +87,11 @@ impl Key {
     pub(crate) fn of_server(from: &str, server: &Server) -> Vec<Key> {
         let Some(ServiceHost { service, .. }) = ServiceHost::parse(&server.host) else { return Vec::new() };
         Key::grants_for(from, &service).into_iter().chain([Key::Backend(service)]).collect()
+    }
+
+    /// Returns the key that says whether namespaces share the host of a URL.
+    pub(crate) fn shared_host(server: &Server) -> Option<Key> {
+        server.host.parse().ok().map(Key::SharedHost)
     }
 
     pub(crate) fn grants(from: &str, to: &str) -> Key {

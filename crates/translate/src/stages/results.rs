@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use compact_str::CompactString;
-use config::{Domain, ListenerName, ResourceId};
+use config::{ListenerName, ResourceId};
 
 use super::Key;
 use super::gateway_results::GatewayStages;
@@ -12,7 +12,7 @@ use crate::collections::{SmallMap, SmallSet, Table};
 use crate::fleet::{FleetOutput, FleetState, Unmatched};
 use crate::fleet_name::BudgetScope;
 use crate::ingress::canary::Canaries;
-use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostState, RequestIndex};
+use crate::ingress::hosts::{AliasClaim, AliasState, HostState, RequestIndex};
 use crate::ingress::output::Output;
 use crate::ingress::parse::Parsed;
 use crate::ingress::path_claims::PathClaims;
@@ -28,6 +28,7 @@ use crate::tenancy::claims::{Claims, HostClaims};
 use crate::tenancy::fleet_budget::FleetBudget;
 use crate::tenancy::port_claims::PortClaims;
 use crate::tenancy::port_owner::HostOwners;
+use crate::tenancy::shared_hosts::SharedHosts;
 
 /// The results of all units.
 #[derive(Clone, Debug, Default)]
@@ -46,11 +47,7 @@ pub(crate) struct Stages {
     pub(crate) canaries: Canaries,
     pub(crate) claims: Claims,
     pub(crate) requests: RequestIndex,
-    pub(crate) auth_users: Table<HostKey, AuthUsers>,
-    /// Not by fleet, because a Gateway with its own fleet can use a service on a shared one.
-    pub(crate) policy_auth_users: Table<Domain, AuthUsers>,
-    /// By namespace, the number of routes that name each RoutePolicy in a filter, and of fleets that require it.
-    pub(crate) filter_policies: Table<CompactString, SmallMap<NamespacedName, u32>>,
+    pub(crate) shared_hosts: SharedHosts,
     pub(crate) paths: PathClaims,
     pub(crate) owners: Table<HostKey, HostOwners>,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,

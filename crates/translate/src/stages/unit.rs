@@ -9,7 +9,7 @@ use crate::fleet::{self, FleetState};
 use crate::fleet_name::BudgetScope;
 use crate::ingress::annotations::Annotations;
 use crate::ingress::class::{self, ClassChoice};
-use crate::ingress::hosts::{AliasClaim, Mode};
+use crate::ingress::hosts::AliasClaim;
 use crate::ingress::parse::Parsed;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, Object, ObjectId, ObjectKind};
@@ -91,10 +91,10 @@ impl Key {
     pub(crate) fn is_indexed_for(&self, reader: &Unit) -> bool {
         match self {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
-            Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::AuthUsers(_) => true,
+            Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::SharedHost(_) => true,
             Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
             Key::ClientCertificate(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
-            Key::RoutePolicy(_) | Key::PolicyAuthUsers(_) => true,
+            Key::RoutePolicy(_) => true,
             // Ingresses are found through their classes, and routes through their parents.
             Key::Fleet(_) => matches!(reader, Unit::Parent(_) | Unit::ClassStatus(_) | Unit::Challenge(_)),
             Key::Host(_) => matches!(reader, Unit::Alias(_)),
@@ -157,6 +157,7 @@ impl Unit {
                 keys.push(Key::Owners(HostKey::any(name)));
                 keys.extend(fleet_reads(name, stages.fleets.get(name)));
                 let rules = stages.fleets.get(name).and_then(FleetState::rules);
+                keys.extend(rules.and_then(|rules| Key::shared_host(rules.global_auth.as_ref()?.server.as_ref()?)));
                 for (_, id) in
                     rules.into_iter().flat_map(|rules| required_policies::references(&rules.settings.tenancy))
                 {
@@ -230,14 +231,6 @@ impl Unit {
                 if rules.is_some_and(|rules| rules.domains.find(&key.domain).reads_labels()) {
                     keys.extend(stages.claiming_namespaces(key).map(|namespace| Key::Namespace(namespace.into())));
                 }
-                if stages.claims.host(key).is_some_and(|claims| claims.is_shared()) {
-                    let namespaces = stages.requests.get(key).into_iter().flat_map(SmallMap::values);
-                    let requests = namespaces.flat_map(|namespace| namespace.requests(Mode::Aliases));
-                    let aliases = requests.flat_map(|(_, request)| &request.names).map(|(name, _)| key.with(name));
-                    for name in aliases.chain([key.clone()]) {
-                        keys.extend([Key::PolicyAuthUsers(name.domain.clone()), Key::AuthUsers(name)]);
-                    }
-                }
             }
             Unit::Output(key) | Unit::Canary(key) => {
                 keys.push(Key::Decisions(key.clone()));
@@ -250,6 +243,15 @@ impl Unit {
                         keys.extend(names.map(|name| Key::Alias(host.with(name))));
                         keys.push(Key::Host(host));
                     }
+                    keys.extend(
+                        parsed
+                            .annotations
+                            .access
+                            .external
+                            .iter()
+                            .flat_map(|auth| &auth.server)
+                            .filter_map(Key::shared_host),
+                    );
                     keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot.into())));
                     keys.extend(parsed.services().flat_map(target_reads));
                 }

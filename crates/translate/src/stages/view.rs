@@ -13,7 +13,7 @@ use crate::gateway::backend_tls::{self, TlsPolicyView as _};
 use crate::gateway::parent::ParentView;
 use crate::ingress::canary::{Candidate, Decisions};
 use crate::ingress::class::ClassView;
-use crate::ingress::hosts::{AliasClaim, AliasState, AuthUsers, HostRequests, HostState, HostView};
+use crate::ingress::hosts::{AliasClaim, AliasState, HostRequests, HostState, HostView};
 use crate::ingress::output::OutputView;
 use crate::ingress::parse::{self, Parsed, Route};
 use crate::ingress::path_claims::{Contender, PathSlot};
@@ -26,10 +26,11 @@ use crate::objects::{
 use crate::references::backend::{self, BackendState, ServiceInfo, ServiceTls};
 use crate::references::certificate::CertificateState;
 use crate::references::files::Files;
+use crate::references::pool::Server;
 use crate::references::route_policy::RoutePolicy;
 use crate::references::{ReferenceView, acme};
 use crate::tenancy::claims::HostClaims;
-use crate::tenancy::required_policies;
+use crate::tenancy::{required_policies, shared_hosts};
 
 /// The read access of one unit. It implements the view traits of all lower modules.
 pub(crate) struct View<'a> {
@@ -98,7 +99,10 @@ impl<'a> View<'a> {
         let consented = self.cluster.shared_fleets_of_classes().contains(name);
         let (output, mut draft) = fleet::output(self, name, self.proxy_fleet(name), blocked, consented, port_use);
         if let Some(draft) = &mut draft {
-            Arc::make_mut(draft).findings.splice(..0, self.missing_requirements(name));
+            let login =
+                self.rules(name).and_then(|rules| self.shared_host(rules.global_auth.as_ref()?.server.as_ref()?));
+            let login = login.map(|host| shared_hosts::finding("spec.settings.globalAuth.url", &host));
+            Arc::make_mut(draft).findings.splice(..0, self.missing_requirements(name).into_iter().chain(login));
         }
         (output, draft)
     }
@@ -232,16 +236,6 @@ impl HostView for View<'_> {
         self.stages.alias_claims.get(key)
     }
 
-    fn auth_users(&self, key: &HostKey) -> Option<&AuthUsers> {
-        self.reads(|| Key::AuthUsers(key.clone()));
-        self.stages.auth_users.get(key)
-    }
-
-    fn policy_auth_users(&self, name: &Domain) -> Option<&AuthUsers> {
-        self.reads(|| Key::PolicyAuthUsers(name.clone()));
-        self.stages.policy_auth_users.get(name)
-    }
-
     fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool {
         self.reads(|| Key::Coverage(secret.clone()));
         matches!(self.stages.certificates.get(secret), Some(CertificateState::Usable(usable)) if usable.covers(name))
@@ -262,6 +256,12 @@ impl OutputView for View<'_> {
     fn alias(&self, key: &HostKey) -> Option<&AliasState> {
         self.reads(|| Key::Alias(key.clone()));
         self.stages.aliases.get(key)
+    }
+
+    fn shared_host(&self, server: &Server) -> Option<HostKey> {
+        let host: Domain = server.host.parse().ok()?;
+        self.reads(|| Key::SharedHost(host.clone()));
+        self.stages.shared_hosts.find(host)
     }
 
     fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender> {

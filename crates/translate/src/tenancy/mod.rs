@@ -2,9 +2,10 @@
 //!
 //! `claims` and `port_claims` index the claims of Ingresses and of the Gateway API. `owner` gives a host to one of the
 //! namespaces that `domains` allows. `port_owner` then applies the grants of that owner on each port.
-//! `required_policies` finds the RoutePolicies that the fleet demands.
+//! `required_policies` finds the RoutePolicies that the fleet demands, and `shared_hosts` the hosts that are unsafe for
+//! authentication.
 //! `cost` estimates the memory of an object, `admission` applies the budget of a namespace, and `fleet_budget` the
-//! total.
+//! total. `refusal` decides what an object beyond them keeps.
 
 pub(crate) mod admission;
 pub(crate) mod claims;
@@ -16,3 +17,4 @@ pub(crate) mod port_claims;
 pub(crate) mod port_owner;
 pub(crate) mod refusal;
 pub(crate) mod required_policies;
+pub(crate) mod shared_hosts;

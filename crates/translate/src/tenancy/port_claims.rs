@@ -143,6 +143,8 @@ pub(crate) struct RouteGroup {
     pub(crate) namespace: CompactString,
     /// Whether the routes list the host, and do not only get it from the listener.
     pub(crate) names_host: bool,
+    /// Whether other namespaces may attach to the listener, or replace it.
+    pub(crate) is_listener_open: bool,
     pub(crate) is_stream: bool,
 }
 

@@ -59,6 +59,8 @@ pub(crate) struct PortOwner {
     pub(crate) route_owner: Option<Claim>,
     /// Whether unmatched requests may fall only to wider routes of the same namespaces.
     pub(crate) is_exclusive: bool,
+    /// See [`super::shared_hosts`].
+    pub(crate) is_shared: bool,
     /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
     pub(crate) stream_route: Option<ObjectId>,
     /// Set if no claim is served, and a wildcard or catch-all would get the requests without a grant.
@@ -121,8 +123,6 @@ pub(crate) struct Grants<'a> {
     pub(crate) shares_hosts: bool,
     /// Whether the fleet belongs to one Gateway. Every allowed namespace then counts as the owner.
     pub(crate) has_one_gateway: bool,
-    /// Whether the fleet's `globalAuth.url` names the host. A route that took its path could admit every request.
-    pub(crate) is_auth_host: bool,
 }
 
 impl<'a> Grants<'a> {
@@ -153,6 +153,15 @@ impl<'a> Grants<'a> {
     /// A stream has no paths that namespaces could share.
     fn shares_with(&self, namespace: &str, is_stream: bool) -> bool {
         self.shares_hosts && !is_stream && (self.is_allowed)(namespace)
+    }
+
+    /// Returns whether namespaces that nobody has named may add routes to `host` beside those of `group`.
+    fn admits_others(&self, host: &Domain, group: &RouteGroup) -> bool {
+        if self.ownership.as_ref().is_ok_and(|owner| owner.is_assigned) {
+            return false;
+        }
+        let is_delegated = group.is_listener_open && (self.has_one_gateway || self.delegates_on(host, group));
+        is_delegated || !self.is_trusted(&group.namespace) || (self.shares_hosts && !group.is_stream)
     }
 
     fn is_open_to_all(&self) -> bool {
@@ -202,6 +211,7 @@ impl<'a> Contest<'a> {
             refusal: Conflict::of(self.grants.ownership),
             route_owner: None,
             is_exclusive: false,
+            is_shared: false,
             stream_route: None,
             recipients: Vec::new(),
         };
@@ -345,8 +355,8 @@ impl<'a> Contest<'a> {
         let mut served: Vec<_> =
             self.claims.route_groups().filter(|(group, _)| holds(group) && self.admits_routes(group)).collect();
         let Some(&(any, _)) = served.first() else { return BTreeSet::new() };
-        let Grants { shares_hosts, has_one_gateway, is_auth_host, .. } = *self.grants;
-        let has_row = is_auth_host || (self.domain.is_any() && !has_one_gateway && (any.is_stream || !shares_hosts));
+        let Grants { shares_hosts, has_one_gateway, .. } = *self.grants;
+        let has_row = self.domain.is_any() && !has_one_gateway && (any.is_stream || !shares_hosts);
         let ranked = served.iter().map(|(group, claim)| (self.route_holder != Some(&group.namespace), *claim));
         if has_row && let Some((_, oldest)) = ranked.min() {
             served.retain(|(group, _)| group.namespace == oldest.namespace());
@@ -354,8 +364,9 @@ impl<'a> Contest<'a> {
             port.refusal = Conflict::Owned { namespace: oldest.namespace().into(), source, wildcard: None };
             port.route_owner = Some(oldest.clone());
         }
-        let is_shared = self.grants.is_open_to_all() || self.grants.delegates_on(self.domain, any);
-        port.is_exclusive = has_row || !is_shared || !(has_one_gateway || self.keeps_listener(any));
+        port.is_shared = served.iter().any(|(group, _)| self.grants.admits_others(self.domain, group));
+        let falls_through = self.grants.is_open_to_all() || self.grants.delegates_on(self.domain, any);
+        port.is_exclusive = has_row || !falls_through || !(has_one_gateway || self.keeps_listener(any));
         let streams =
             served.iter().filter(|(group, _)| group.is_stream).flat_map(|(group, _)| self.claims.routes(group));
         let stream = streams.map(|(claim, precedence)| (Reverse(precedence), claim)).min();

@@ -7,6 +7,7 @@ use config::{ExtAuthz, Piece, Template};
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
+use router::subrequest::Purpose;
 use router::{EarlyResponse, Reason, RequestInfo};
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
@@ -93,7 +94,7 @@ impl External {
         let request = Request::builder().method(info.method).uri(&target).header(HOST, host);
         let mut request = request.header(CONTENT_LENGTH, body.len()).body(body).map_err(failed)?;
         request.headers_mut().extend(info.headers.clone());
-        origin.mark_subrequest(request.headers_mut());
+        origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
         let (response, body) = for_client(pool.send(request, TIMEOUT).await.map_err(failed)?).into_parts();
         if response.status == StatusCode::OK {
             body.discard(pool.budget());
@@ -148,7 +149,7 @@ async fn call(pool: &Pool, message: Vec<u8>, origin: &Origin<'_>) -> Result<Chec
     let request = Request::post(envoy::CHECK_PATH).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");
     // The first byte says that the message is not compressed.
     let mut request = request.body([&[0][..], &length, &message].concat().into()).map_err(failed)?;
-    origin.mark_subrequest(request.headers_mut());
+    origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
     let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
     let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?;
     let code = body.trailers().unwrap_or(&response.headers).get("grpc-status");

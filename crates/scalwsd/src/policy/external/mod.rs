@@ -17,6 +17,7 @@ use http::header::{
     WWW_AUTHENTICATE,
 };
 use http::{Method, Request, StatusCode};
+use router::subrequest::Purpose;
 use router::{Reason, RequestInfo};
 
 use super::header_changes::read_file;
@@ -212,7 +213,7 @@ impl External {
         let mut request = Request::builder().method(&self.method).uri(&target).body(Bytes::new()).map_err(failed)?;
         *request.headers_mut() = self.headers(&info)?;
         request.headers_mut().extend(incoming.origin.client_headers(incoming.info.headers));
-        incoming.origin.mark_subrequest(request.headers_mut());
+        incoming.origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
         let pool = match &self.service {
             Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
             Service::OwnHost => {

@@ -11,6 +11,7 @@ use http::header::{ACCEPT, HOST, USER_AGENT};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use parking_lot::Mutex;
+use router::subrequest::Purpose;
 use tokio::sync::watch;
 
 use super::key_set::KeySet;
@@ -148,7 +149,7 @@ impl RemoteKeys {
         let request = Request::get(&self.target).header(HOST, &self.host).header(USER_AGENT, "scalws");
         let request = request.header(ACCEPT, "application/jwk-set+json, application/json");
         let mut request = request.body(Bytes::new()).map_err(|error| error.to_string())?;
-        subrequest::mark(request.headers_mut(), &[], Subrequest::NO_CLIENT);
+        subrequest::mark(request.headers_mut(), &[], Subrequest::NO_CLIENT, Purpose::Authentication);
         let response = pool.send(request, TIMEOUT).await.map_err(|error| error.to_string())?;
         if response.status() != StatusCode::OK {
             return Err(format!("the server returned {}", response.status()));

@@ -169,8 +169,8 @@ impl<'a> Origin<'a> {
     }
 
     /// Marks a subrequest of this request. Call it after all other header changes.
-    pub fn mark_subrequest(&self, headers: &mut HeaderMap) {
-        subrequest::mark(headers, self.subrequests, self.client);
+    pub fn mark_subrequest(&self, headers: &mut HeaderMap, purpose: subrequest::Purpose) {
+        subrequest::mark(headers, self.subrequests, self.client, purpose);
     }
 
     /// A subrequest has the headers that a tenant chose, even if it arrives from a trusted address.

@@ -34,8 +34,6 @@ impl Engine {
         if old == new {
             return;
         }
-        let [before, after] = [&old, &new].map(|state| state.iter().flat_map(FleetState::required_policies).collect());
-        self.replace_filter_policies(&before, &after);
         self.queue.extend(old.iter().chain(&new).flat_map(|state| state.assigned_hosts(name)).map(Unit::host));
         match new {
             Some(FleetState::Usable(..)) => self.ledger.fleet(name),

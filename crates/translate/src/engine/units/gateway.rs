@@ -47,6 +47,7 @@ impl Engine {
             ObjectKind::BackendTlsPolicy => {
                 self.schedule([Unit::TlsPolicy(id.clone()), Unit::PolicyStatus(id.clone())], exists)
             }
+            ObjectKind::RoutePolicy => self.schedule([Unit::PolicyStatus(id.clone())], exists),
             _ => self.queue.extend(Unit::first_of(id)),
         }
     }
@@ -117,8 +118,6 @@ impl Engine {
     /// Stores a route after admission, registers its claims and queues its output.
     pub(super) fn set_route(&mut self, id: &ObjectId, new: Option<Arc<Route>>) {
         let Some(old) = replace(&mut self.stages.gateway.routes, id, &new) else { return };
-        let named = [&old, &new].map(|route| route.as_ref().map(|route| route.policy_references()).unwrap_or_default());
-        self.replace_filter_policies(&named[0], &named[1]);
         let [old, entries] = [&old, &new].map(|route| route.as_ref().map(|route| route.entries()).unwrap_or_default());
         self.replace_claims(&old, &entries);
         self.schedule([Unit::RouteOutput(id.clone())], new.is_some());

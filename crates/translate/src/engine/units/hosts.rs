@@ -54,14 +54,6 @@ impl Engine {
         for host in hosts {
             self.invalidate(&Key::Claims(host));
         }
-        for (host, user) in old.auth_users.iter().filter(|entry| !new.auth_users.contains(entry)) {
-            self.stages.auth_users.remove_nested(host, user);
-            self.invalidate(&Key::AuthUsers(host.clone()));
-        }
-        for (host, user) in new.auth_users.iter().filter(|entry| !old.auth_users.contains(entry)) {
-            self.stages.auth_users.or_default(host).insert(user.clone(), ());
-            self.invalidate(&Key::AuthUsers(host.clone()));
-        }
         for (slot, contender) in old.slots.iter().filter(|slot| new.slots.binary_search(slot).is_err()) {
             if self.stages.paths.remove_path(slot, contender) {
                 self.invalidate(&Key::Path(slot.clone().into()));
@@ -92,7 +84,10 @@ impl Engine {
         self.declare_while(unit, claimed);
         self.subdomains.set(key, claimed);
         let decided = claimed.then(|| View::new(&self.cluster, &self.stages, unit).decide_host(key));
-        let DecidedHost { owners, served, ingress, listeners } = decided.unwrap_or_default();
+        let DecidedHost { owners, served, ingress, listeners, is_shared } = decided.unwrap_or_default();
+        if self.stages.shared_hosts.set(key, is_shared) {
+            self.invalidate(&Key::SharedHost(key.domain.clone()));
+        }
         self.queue_rows(key, owners.as_ref());
         if self.stages.owners.get(key) != owners.as_ref() {
             self.stages.owners.set(key, owners);

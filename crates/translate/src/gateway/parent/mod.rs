@@ -74,6 +74,12 @@ impl Parent {
         ObjectId::new(ObjectKind::Gateway, self.gateway.clone())
     }
 
+    /// Returns whether a Gateway's own fleet admits ListenerSets of other namespaces, which can take any host.
+    pub(crate) fn shares_own_fleet(&self) -> bool {
+        let has_other_sets = self.listener_sets.has_others() || self.id().key().namespace != self.gateway.namespace;
+        has_other_sets && self.fleet.as_ref().is_some_and(FleetName::is_of_gateway)
+    }
+
     pub(crate) fn listener_id(&self, index: usize) -> ListenerId {
         ListenerId { parent: self.id().clone(), index, gateway: self.gateway.clone() }
     }

@@ -2,7 +2,7 @@
 //! the changes of others.
 
 use config::limits::{BODY_BYTES_MAX, MATCHES_MAX};
-use config::{Body, Claims, Disabled, Envelope, FragmentBody, Match, PathMatch, Resource, ResourceId};
+use config::{Body, Claims, Disabled, Envelope, FragmentBody, Match, PathMatch, Resource, ResourceId, RouteAction};
 
 use super::matches::literal_prefix;
 use super::rule::Rules;
@@ -10,6 +10,9 @@ use crate::objects::{ObjectId, json_len};
 
 /// The limit for the text and the compiled regexes in all fragments of a route. It is below that of one resource.
 pub(super) const ROUTE_BYTES_MAX: usize = 6 << 20;
+
+/// What [`RouteAction::shared_host`] adds to an action.
+const SHARED_HOST_BYTES: usize = r#","sharedHost":true"#.len();
 
 /// How much of each match the fragments of a route keep. Anything less than `Whole` returns 503.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +32,7 @@ pub(super) fn extent(fragments: &[(&Rules, usize)]) -> Extent {
     if total(&|rules| rules.matches.len()) > MATCHES_MAX {
         return Extent::CommonPrefix;
     }
-    let whole = |rules: &Rules| match json_len(&rules.actions) {
+    let whole = |rules: &Rules| match json_len(&rules.actions) + rules.actions.len() * SHARED_HOST_BYTES {
         // The body adds a few bytes to its actions.
         body if body + 100 > BODY_BYTES_MAX => ROUTE_BYTES_MAX + 1,
         body => body + json_len(&rules.matches) + rules.regex_bytes,
@@ -70,6 +73,8 @@ pub(super) struct Content<'a> {
     pub(super) extent: Extent,
     /// The precedence of the route's hostname.
     pub(super) precedence: u32,
+    /// See [`RouteAction::shared_host`].
+    pub(super) is_shared: bool,
     /// Why requests get 503. It must be set unless the extent is whole.
     pub(super) closed: Option<&'a str>,
 }
@@ -93,6 +98,9 @@ pub(super) fn build(id: ResourceId, route: &ObjectId, mut claims: Claims, conten
             claims,
             Disabled { code: "NotServed".to_owned(), message: why.to_owned() },
         ),
-        None => Envelope::with_body(id, origin, claims, &Body::Fragment(FragmentBody { actions: actions.clone() })),
+        None => {
+            let actions = actions.iter().map(|action| RouteAction { shared_host: content.is_shared, ..action.clone() });
+            Envelope::with_body(id, origin, claims, &Body::Fragment(FragmentBody { actions: actions.collect() }))
+        }
     }
 }

@@ -66,6 +66,8 @@ struct Site {
     /// The port that the proxies listen on, if the fleet has it.
     port: Option<ListenerName>,
     mode: ListenerMode,
+    /// See [`RouteGroup::is_listener_open`].
+    is_open: bool,
     /// The hostname of the listener.
     host: Domain,
     /// The intersections with the hostnames of the route, each with the precedence of the route's own hostname.
@@ -82,7 +84,7 @@ impl Route {
     pub(crate) fn entries(&self) -> Vec<PortEntry> {
         let mut entries = Vec::new();
         for Attachment { fleet, claim, sites, .. } in &self.attachments {
-            for Site { listener, port, mode, host, hostnames, .. } in sites.iter().flatten() {
+            for Site { listener, port, mode, is_open, host, hostnames, .. } in sites.iter().flatten() {
                 let Some((fleet, port)) = fleet.as_ref().zip(*port) else { continue };
                 for (domain, precedence) in hostnames {
                     let group = RouteGroup {
@@ -90,6 +92,7 @@ impl Route {
                         host: host.clone(),
                         namespace: self.id.key().namespace.clone(),
                         names_host: *precedence == self::precedence(domain),
+                        is_listener_open: *is_open,
                         is_stream: mode.is_stream(),
                     };
                     entries.push(PortEntry {
@@ -248,7 +251,8 @@ fn sites(
         let hostnames = Some(intersect(&host, &hostnames)).filter(|hostnames| !hostnames.is_empty())?;
         let name = listener.name.as_str().into();
         let port = listener.container_port;
-        Some(Site { listener: parent.listener_id(*index), name, port, mode: listener.mode?, host, hostnames })
+        let is_open = listener.namespaces.has_others() || parent.shares_own_fleet();
+        Some(Site { listener: parent.listener_id(*index), name, port, mode: listener.mode?, is_open, host, hostnames })
     });
     Some(sites.collect::<Box<[_]>>()).filter(|sites| !sites.is_empty()).ok_or_else(|| {
         let message =

@@ -25,7 +25,7 @@ use crate::model::{
 use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::tenancy::owner::Conflict;
 use crate::tenancy::port_claims::ListenerMode;
-use crate::tenancy::port_owner::Decision;
+use crate::tenancy::port_owner::{Decision, PortOwner};
 use crate::tenancy::required_policies;
 
 /// Read access to the results of all earlier stages.
@@ -70,6 +70,7 @@ struct Placement {
     variant: usize,
     precedence: u32,
     is_exclusive: bool,
+    is_shared: bool,
 }
 
 struct Builder<'a> {
@@ -294,9 +295,16 @@ impl<'a> Builder<'a> {
             let variant = self.variant(attachment, Some(site));
             for (domain, precedence) in &site.hostnames {
                 match self.decide(attachment.fleet.as_ref(), site, domain, &field) {
-                    Ok(Some((slot, closed, is_exclusive))) => {
+                    Ok(Some((slot, closed, owner))) => {
+                        let is_exclusive = owner.is_exclusive && *domain != site.host;
                         let closed = rejection.as_ref().map(|problem| problem.message.clone()).or(closed);
-                        let new = Placement { closed, variant, precedence: *precedence, is_exclusive };
+                        let new = Placement {
+                            closed,
+                            variant,
+                            precedence: *precedence,
+                            is_exclusive,
+                            is_shared: owner.is_shared,
+                        };
                         // Merged Gateways may both admit the route.
                         let placement = self.placements.entry(slot).or_insert_with(|| new.clone());
                         *placement = new.min(placement.clone());
@@ -340,7 +348,7 @@ impl<'a> Builder<'a> {
         Some(Problem::new(reason, field, why).so(&format!("the route {} until this is fixed", self.spec.refusal())))
     }
 
-    /// Decides one hostname on one listener. Returns its slot, why it is closed and whether it is exclusive, or `None`
+    /// Decides one hostname on one listener. Returns its slot, why it is closed and the state of its port, or `None`
     /// if the route is accepted but gets no requests there.
     fn decide(
         &mut self,
@@ -348,7 +356,7 @@ impl<'a> Builder<'a> {
         site: &'a Site,
         domain: &'a Domain,
         field: &str,
-    ) -> Result<Option<(Slot<'a>, Option<String>, bool)>, Problem> {
+    ) -> Result<Option<(Slot<'a>, Option<String>, &'a PortOwner)>, Problem> {
         let parent = &site.listener.parent;
         let listener = format_args!("listener {:?} of {} {}", site.name, parent.kind(), parent.key());
         let not_served = || format!("{listener} is not served; see its status");
@@ -408,7 +416,7 @@ impl<'a> Builder<'a> {
             _ => {
                 let closed = (*decision != Decision::Serves).then(not_served);
                 self.findings.extend(closed.iter().map(|why| Finding::warning(reasons::LISTENER_INVALID, field, why)));
-                Ok(Some((slot, closed, owner.is_exclusive && *domain != site.host)))
+                Ok(Some((slot, closed, owner)))
             }
         }
     }
@@ -471,7 +479,8 @@ impl<'a> Builder<'a> {
             };
             let rules = &self.variants[placement.variant].rules;
             let closed = placement.closed.as_deref();
-            let content = Content { rules, extent, precedence: placement.precedence, closed };
+            let content =
+                Content { rules, extent, precedence: placement.precedence, is_shared: placement.is_shared, closed };
             fragments.push((fleet.clone(), fragment::build(id, &self.route.id, claims, &content)));
         }
         (fragments, ids)

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use config::{
-    AuthExemption, ClientVerify, Cors, Domain, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template,
-    UrlTemplate,
+    AuthExemption, ClientVerify, Cors, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template, UrlTemplate,
 };
 
 use super::grammar::Networks;
@@ -53,30 +52,6 @@ pub(crate) struct External {
     pub(crate) auth: ExternalAuth,
     /// A ConfigMap with additional headers for the authentication request.
     pub(crate) headers: Option<NamespacedName>,
-}
-
-/// The location of an authentication service, which the fleet itself may serve.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AuthService {
-    /// `None` for `$host`.
-    pub(crate) host: Option<Domain>,
-    pub(crate) path: AuthPath,
-}
-
-/// The path of an authentication service.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct AuthPath {
-    /// In lowercase.
-    pub(crate) text: String,
-    /// Whether a variable continues it.
-    is_open: bool,
-}
-
-impl AuthPath {
-    /// Returns whether a route with this lowercase literal prefix may receive authentication requests.
-    pub(crate) fn is_served_by(&self, prefix: &str) -> bool {
-        self.text.starts_with(prefix) || (self.is_open && prefix.starts_with(&self.text))
-    }
 }
 
 /// Client certificate authentication (`auth-tls-*`).
@@ -157,28 +132,7 @@ impl Access {
     }
 }
 
-impl AuthService {
-    /// Returns `None` if no Ingress could serve that server.
-    pub(crate) fn new(server: Option<&Server>, Template(pieces): &Template) -> Option<AuthService> {
-        let host = server.map(|server| server.host.parse()).transpose().ok()?;
-        let text = match pieces.first() {
-            Some(Piece::Text(text)) => text,
-            _ => "/",
-        };
-        let (path, is_open) = text
-            .split_once('?')
-            .map_or((text, pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)))), |(path, _)| (path, false));
-        let path = config::normalize(path).unwrap_or_else(|_| "/".into());
-        Some(AuthService { host, path: AuthPath { text: config::compared(&path).to_ascii_lowercase(), is_open } })
-    }
-}
-
 impl External {
-    /// Returns where authentication requests go, unless no Ingress could serve that server.
-    pub(crate) fn service(&self) -> Option<AuthService> {
-        AuthService::new(self.server.as_ref(), &self.auth.target)
-    }
-
     /// Parses `globalAuth` with the rules of the `auth-*` annotations. The error has at least one setting.
     pub(crate) fn global(global: &GlobalAuth) -> Result<External, Vec<BadSetting>> {
         let settings = ProxySettings::default();

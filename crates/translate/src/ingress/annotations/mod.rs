@@ -15,7 +15,7 @@ mod table;
 mod upstream;
 mod variables;
 
-pub(crate) use access::{Access, AuthPath, AuthService, Basic, ClientCertificates, External};
+pub(crate) use access::{Access, Basic, ClientCertificates, External};
 pub use grammar::Class;
 pub use markdown::reference_markdown;
 pub use own::{POLICY, REPLACES_SNIPPETS, snippet_digest};

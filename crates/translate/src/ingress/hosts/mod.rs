@@ -12,7 +12,7 @@ use config::{CertificateName, Domain};
 
 pub(crate) use alias::{AliasClaim, AliasState};
 pub(crate) use modes::{Closure, Modes, NAMES_MAX, SIZE_MAX};
-pub(crate) use requests::{AliasKind, AuthUsers, HostRequests, Mode, ModeRequest, ProtectedPath, RequestIndex};
+pub(crate) use requests::{AliasKind, HostRequests, Mode, ModeRequest, ProtectedPath, RequestIndex};
 use reservations::Reservations;
 
 use super::rules::FleetView;
@@ -30,10 +30,6 @@ pub(crate) trait HostView: FleetView {
     fn host(&self, key: &HostKey) -> Option<&HostState>;
     /// Returns the hosts that request `key` as an additional name, best claim first.
     fn alias_claims(&self, key: &HostKey) -> Option<&SmallSet<AliasClaim>>;
-    /// Returns the Ingresses whose `auth-url` names `key` or, if it is a wildcard, a name that it covers.
-    fn auth_users(&self, key: &HostKey) -> Option<&AuthUsers>;
-    /// Like [`HostView::auth_users`], for the RoutePolicies of Gateway API objects.
-    fn policy_auth_users(&self, name: &Domain) -> Option<&AuthUsers>;
     /// Returns whether the certificate in `secret` is valid for `name`.
     fn covers(&self, secret: &NamespacedName, name: &Domain) -> bool;
 }
@@ -190,16 +186,6 @@ fn decide_modes(
         }
         let mut reservations = Reservations::new(&requests, namespace, has_root, modes.regex.is_some());
         reservations.excluded = excluded;
-        // An alias serves the paths of non-owners too.
-        let aliases = modes.names.iter().filter(|(_, (_, kind))| kind.copies_routes()).map(|(name, _)| key.with(name));
-        let names: Vec<_> = aliases.chain([key.clone()]).collect();
-        let named = names.iter().filter_map(|name| view.auth_users(name)).flat_map(AuthUsers::keys);
-        let policies = names.iter().filter_map(|name| view.policy_auth_users(&name.domain));
-        let policies: Vec<_> = policies.flat_map(AuthUsers::keys).collect();
-        reservations.reserve_auth_paths(claims, &requests, named, &policies);
-        let is_served = |host: HostKey| names.contains(&host) || host.parent().is_some_and(|one| names.contains(&one));
-        let global = rules.global_auth.iter().find(|auth| auth.host.iter().all(|host| is_served(key.with(host))));
-        reservations.global_auth_path = global.map(|auth| auth.path.clone());
         modes.reservations = Some(Box::new(reservations));
     }
     modes.boxed()

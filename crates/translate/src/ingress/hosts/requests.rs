@@ -5,8 +5,7 @@ use std::sync::Arc;
 use compact_str::CompactString;
 use config::{ClientAuth, Domain, UrlTemplate};
 
-use crate::collections::{SmallMap, SmallSet, Table};
-use crate::ingress::annotations::AuthPath;
+use crate::collections::{SmallMap, Table};
 use crate::model::{Claimant, HostKey, SecretFile};
 
 /// The host-wide modes that one Ingress requests.
@@ -21,8 +20,6 @@ pub(crate) struct ModeRequest {
     pub(crate) app_root: Option<UrlTemplate>,
     pub(crate) names: Vec<(Domain, AliasKind)>,
     pub(crate) protected: Vec<ProtectedPath>,
-    /// The path of its authentication service, if that is on `$host`.
-    pub(crate) auth_path: Option<AuthPath>,
 }
 
 /// A path of an Ingress that has access control or is rejected.
@@ -88,9 +85,6 @@ impl NamespaceRequests {
 
 /// The requests for one host, by namespace.
 pub(crate) type HostRequests = SmallMap<CompactString, NamespaceRequests>;
-
-/// The Ingresses whose `auth-url` names one host, each with the path of that URL. They do not claim the host.
-pub(crate) type AuthUsers = SmallSet<(AuthPath, Claimant)>;
 
 /// The requests for all hosts. Most hosts have no entry.
 #[derive(Clone, Debug, Default)]

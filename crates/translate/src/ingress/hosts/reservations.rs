@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use compact_str::CompactString;
 
 use super::requests::{HostRequests, Mode};
-use crate::ingress::annotations::AuthPath;
 use crate::model::Claimant;
-use crate::tenancy::claims::HostClaims;
 
 /// The protected paths of a shared host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,14 +21,6 @@ pub(crate) struct Reservations {
     prefixes: BTreeMap<String, Reservation>,
     /// The protected regexes of non-owners, by literal prefix without trailing slashes.
     patterns: BTreeMap<String, Vec<ReservedPattern>>,
-    /// The paths of authentication services on this host, each with the oldest users of two namespaces, oldest first.
-    auth_paths: BTreeMap<AuthPath, Vec<Claimant>>,
-    /// The users in `auth_paths` that are RoutePolicies.
-    policy_users: BTreeSet<Claimant>,
-    /// The path of the fleet's authentication service, if that is on this host.
-    pub(crate) global_auth_path: Option<AuthPath>,
-    /// The oldest claim of each namespace that is older than a user of an authentication service.
-    older_namespaces: BTreeMap<CompactString, Claimant>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,56 +70,9 @@ impl Reservations {
         reservations
     }
 
-    /// Reserves the paths of authentication services: those on `$host`, and those of the Ingresses in `named` and of
-    /// `policies`, whose URLs name this host.
-    pub(super) fn reserve_auth_paths<'a>(
-        &mut self,
-        claims: &HostClaims,
-        requests: &'a HostRequests,
-        named: impl Iterator<Item = &'a (AuthPath, Claimant)>,
-        policies: &[&'a (AuthPath, Claimant)],
-    ) {
-        let protected = requests.values().flat_map(|namespace| namespace.requests(Mode::Protected));
-        let on_host = protected.filter_map(|(user, request)| Some((request.auth_path.as_ref()?, user)));
-        let of_policies: BTreeSet<_> = policies.iter().copied().map(|(_, user)| user).collect();
-        let named = named.chain(policies.iter().copied());
-        let users: BTreeSet<_> = on_host.chain(named.map(|(path, user)| (path, user))).collect();
-        for (path, user) in users {
-            // One of the two is in another namespace than any route. More would only rebuild the host more often.
-            let kept = self.auth_paths.entry(path.clone()).or_default();
-            if kept.len() < 2 && kept.iter().all(|other| other.source.namespace != user.source.namespace) {
-                kept.push(user.clone());
-                self.policy_users.extend(of_policies.contains(user).then(|| user.clone()));
-            }
-        }
-        let Some(newest) = self.auth_paths.values().flatten().max() else { return };
-        for claimant in claims.all().take_while(|claimant| *claimant < newest) {
-            self.older_namespaces.entry(claimant.source.namespace.clone()).or_insert_with(|| claimant.clone());
-        }
-    }
-
-    /// Returns the oldest object whose authentication requests a route of `own` with this literal prefix may not take.
-    pub(crate) fn auth_user(&self, own: &Claimant, prefix: &str) -> Option<&Claimant> {
-        let users = self.auth_paths.iter().filter(|(path, _)| path.is_served_by(prefix)).flat_map(|(_, users)| users);
-        users.filter(|user| *user < own && user.source.namespace != own.source.namespace).min()
-    }
-
-    /// Returns the kind of a result of [`Reservations::auth_user`].
-    pub(crate) fn kind_of(&self, user: &Claimant) -> &'static str {
-        if self.policy_users.contains(user) { "RoutePolicy" } else { "Ingress" }
-    }
-
-    /// Returns whether `namespace` claimed the host before `user`, a result of [`Reservations::auth_user`], was
-    /// created.
-    pub(crate) fn claimed_before(&self, namespace: &str, user: &Claimant) -> bool {
-        self.older_namespaces.get(namespace).is_some_and(|oldest| oldest < user)
-    }
-
-    /// Returns the prefixes of the owner's protected paths, and the paths of authentication services.
+    /// Returns the prefixes of the owner's protected paths.
     pub(crate) fn served_paths(&self) -> impl Iterator<Item = &str> {
-        let protected = self.prefixes.iter().filter(|(_, one)| one.served_by_owner).map(|(prefix, _)| prefix);
-        let auth = self.auth_paths.keys().chain(&self.global_auth_path).map(|path| &path.text);
-        protected.chain(auth).map(String::as_str)
+        self.prefixes.iter().filter(|(_, one)| one.served_by_owner).map(|(prefix, _)| prefix.as_str())
     }
 
     /// Returns the reserved prefixes that cover the lowercase `path`, shortest first.

@@ -175,19 +175,6 @@ impl Builder<'_> {
             );
             conflicts.push(PathConflict { why, yields_to: None });
         }
-        // The backend that serves the path of an authentication service decides which requests pass.
-        let claimed = order::claimed_prefix(route);
-        let namespace = &own.source.namespace;
-        let user = reservations.auth_user(&own, &claimed);
-        let global = if site.key.fleet.namespace != *namespace { reservations.global_auth_path.as_ref() } else { None };
-        let is_global = global.is_some_and(|path| path.is_served_by(&claimed));
-        if let Some(source) = user.map(|user| &user.source).or(is_global.then_some(owner)) {
-            let kind = user.map_or("Ingress", |user| reservations.kind_of(user));
-            let why = format!("would receive the authentication requests of {kind} {source}; use another path");
-            // The service must stay reachable, unless the path could then fall to a wider route of its own namespace.
-            let yields = is_global || user.is_some_and(|user| !reservations.claimed_before(namespace, user));
-            conflicts.push(PathConflict { why, yields_to: yields.then_some(order::BELOW_ALL) });
-        }
         if path.starts_with(ACME_CHALLENGE_PATH) || (path != "/" && ACME_CHALLENGE_PATH.starts_with(&path)) {
             let why = format!("would intercept the ACME challenges of its owner, Ingress {owner}; use another path");
             // Every path of the owner keeps its requests, but the `/` of a non-owner does not.

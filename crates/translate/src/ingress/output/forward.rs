@@ -82,6 +82,7 @@ impl<'a> Builder<'a> {
                 ca_bundle: None,
                 depth: tls.depth,
                 insecure_skip_verify: upstream.unverified,
+                subrequests: false,
                 without_sni: tls.without_sni,
                 client_certificate: self.resolved.backend_certificate.clone(),
                 versions: tls.versions,

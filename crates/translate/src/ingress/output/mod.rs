@@ -31,12 +31,15 @@ use crate::cluster::FleetName;
 use crate::collections::{SmallMap, SmallSet};
 use crate::model::{BackendRef, Draft, Finding, HostKey, Served, Severity, SharedResources, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
+use crate::references::pool::Server;
 
 /// Read access to the results of all earlier stages.
 pub(crate) trait OutputView: HostView {
     fn parsed(&self, key: &NamespacedName) -> Option<&Parsed>;
     fn tls(&self, key: &NamespacedName) -> Option<&TlsChoices>;
     fn alias(&self, key: &HostKey) -> Option<&AliasState>;
+    /// Returns the host of a URL if namespaces share it in some fleet.
+    fn shared_host(&self, server: &Server) -> Option<HostKey>;
     /// Returns the winner of a path on a host that `namespace` owns. `None` means that the path is not contested.
     fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender>;
     /// Returns the canary routes in `namespace` that match `route`, oldest first.

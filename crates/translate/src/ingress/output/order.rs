@@ -1,11 +1,11 @@
 //! Each route becomes matches whose order keys rank it among all routes of the host (ADR 0015).
 
-use config::limits::{MATCH_TEXT_BYTES_MAX, RANK_NUMBERS_MAX};
+use config::limits::RANK_NUMBERS_MAX;
 use config::{Match, OrderKey, PathMatch};
 
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
-use crate::ingress::regex::{Expression, literal_prefix, looks_like_regex, pcre};
+use crate::ingress::regex::{Expression, literal_prefix, pcre};
 use crate::model::Claimant;
 
 /// The maximum length of the prefix that replaces an oversized path.
@@ -92,22 +92,6 @@ pub(crate) fn merged(prefix: &str, at: RankContext<'_>) -> Match {
 pub(crate) fn merged_for_non_owner(prefix: &str, at: RankContext<'_>) -> Match {
     let path = PathMatch::Regex(format!("(?i){}", pcre::quote(prefix)));
     keyed((path, vec![Tier::Path as u32, u32::MAX]), at.claimant, 0)
-}
-
-/// Returns the lowercase prefix of every request that a route or its placeholders may match.
-pub(crate) fn claimed_prefix(route: &Route) -> String {
-    let mut prefix = route.literal_prefix();
-    if route.expression.is_none() && looks_like_regex(route.written()) {
-        prefix = literal_prefix(route.written());
-    }
-    if route.expression.is_some() || looks_like_regex(route.written()) {
-        prefix.truncate(prefix.find('%').unwrap_or(prefix.len()));
-    }
-    // Escaping at most triples the length of a path.
-    if route.path.len() > MATCH_TEXT_BYTES_MAX / 4 {
-        prefix.truncate(prefix.floor_char_boundary(claimable(&route.path).len()));
-    }
-    prefix
 }
 
 /// Truncates an oversized path at a slash, so that the result covers it as a prefix.
