@@ -264,8 +264,9 @@ impl<P> RouteChecks<P> {
         }
         let destination = self.destination?;
         let rules = self.policies().iter().enumerate().filter_map(|(at, policy)| match self.auth_exemption(at) {
-            Some(_) => policy.access_rules_if_exempt(),
-            None => policy.access_rules(),
+            Some(AuthExemption::All) => policy.access_rules_if_exempt(),
+            // The exempt requests have a plain path, so any other spelling is authenticated.
+            Some(AuthExemption::AcmeChallenges) | None => policy.access_rules(),
         });
         let rules = rules.cloned().collect();
         let cors = self.cors_policy().and_then(|at| self.policies()[at].cors());

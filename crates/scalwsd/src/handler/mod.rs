@@ -175,7 +175,8 @@ impl Handler {
 
 /// The listener's request headers that have variables, expanded for one request.
 struct ComputedHeaders {
-    /// Authentication services verify the client's credentials, so their variables see the whole request.
+    /// Authentication services verify the client's credentials, so their variables see the whole request, except for
+    /// the password of a RoutePolicy.
     for_services: HeaderEdits,
     for_backend: HeaderEdits,
 }
@@ -193,7 +194,12 @@ impl ComputedHeaders {
         decoration.expand(&redacted);
 
         // Nothing is hidden only on a route without authentication, which calls no service.
-        let for_services = if hidden.is_some() { expand_headers(templates, info) } else { HeaderEdits::default() };
+        let mut for_services = HeaderEdits::default();
+        if hidden.is_some() {
+            let hidden = admission.without_hidden_password(info.headers);
+            let headers = hidden.as_ref().unwrap_or(info.headers);
+            for_services = expand_headers(templates, &RequestInfo { headers, ..*info });
+        }
         Some(Box::new(ComputedHeaders { for_services, for_backend: expand_headers(templates, &redacted) }))
     }
 }

@@ -194,6 +194,12 @@ impl<'a> Admission<'a> {
         Some(redacted)
     }
 
+    /// Returns the headers without the Basic credentials that a policy hides from others, or `None` if there are none.
+    pub fn without_hidden_password(&self, headers: &HeaderMap) -> Option<HeaderMap> {
+        let is_hidden = self.checks.policies().iter().any(|policy| policy.hides_password());
+        if is_hidden { router::without_password(headers) } else { None }
+    }
+
     /// Returns the authentication methods of all policies, each with the index of its policy.
     fn authenticators(&self) -> impl Iterator<Item = (usize, &Authenticator)> {
         self.policies().enumerate().flat_map(|(at, policy)| policy.authenticators.iter().map(move |one| (at, one)))
