@@ -13,6 +13,8 @@ const EXCESS_MIN: f64 = 0.25;
 const EVIDENCE_MIN: f64 = 9.0;
 /// A host that fails this share of its clients on the other proxies says nothing about the canaries.
 const FAILING_HOST: f64 = 0.9;
+/// Fewer unreadable connections on the canaries may be those of scanners.
+const UNREADABLE_MIN: u64 = 10;
 /// Further hosts are ignored.
 const HOSTS_MAX: usize = 8 * TrafficSample::HOSTS_MAX;
 
@@ -111,6 +113,14 @@ impl Comparison {
         decide(&observations, |one| one.host)
     }
 
+    /// Returns whether the canaries cannot read clearly more connections than the others. Those have no host, and their
+    /// peer is usually one load balancer, so [`Comparison::is_worse`] ignores them.
+    pub(super) fn has_unreadable_connections(&self) -> bool {
+        let count = |side: Side| self.statuses[side as usize].get(&TrafficSample::UNREADABLE).copied().unwrap_or(0);
+        // Connections that were open before keep working, so a share of all requests would hide the failures.
+        count(Side::Canaries) >= UNREADABLE_MIN + 4 * count(Side::Others).max(count(Side::Before))
+    }
+
     /// A client is expected to fail as often as it or its host does on the other proxies, or did on the canaries.
     fn observations(&self) -> Vec<Observation<'_>> {
         let hosts = self.hosts.iter().filter_map(|(name, host)| Some((name, host, mean(host.shares(Side::Others))?)));
@@ -146,6 +156,7 @@ impl Comparison {
             let failed: u64 = failures().map(|(_, requests)| requests).sum();
             let cause = match failures().max_by_key(|(_, requests)| **requests) {
                 Some((&TrafficSample::HANDSHAKE_FAILED, _)) => " (mostly TLS handshakes)".to_owned(),
+                Some((&TrafficSample::UNREADABLE, _)) => " (mostly unreadable connections)".to_owned(),
                 Some((status, _)) => format!(" (mostly {status})"),
                 None => String::new(),
             };

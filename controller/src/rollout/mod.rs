@@ -228,6 +228,7 @@ impl FleetRollout {
     fn run_trial(&mut self, now_ms: u64, name: &FleetName, status: &StatusView) {
         let Some(fleet) = status.fleets.get(name) else { return };
         let trial = self.trial.get_or_insert_default();
+        trial.changes_proxy_protocol = self.settings.changes_proxy_protocol();
         let view = status.report.update(|report| {
             for (agent, applied, sample) in report.take_traffic_samples(name) {
                 trial.sample(&agent, applied, sample);

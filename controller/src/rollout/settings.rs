@@ -48,6 +48,11 @@ impl FleetSettings {
         FleetSettings { wanted, last_good: None }
     }
 
+    pub(super) fn changes_proxy_protocol(&self) -> bool {
+        let wanted = &self.wanted.spec.settings.proxy_protocol_source_ranges;
+        self.last_good.as_ref().is_some_and(|good| good.settings.proxy_protocol_source_ranges != *wanted)
+    }
+
     /// Takes what the leader has stored, unless that is of another object or older.
     pub(super) fn restore(&mut self, stored: &LastGood) {
         let is_newer = self.last_good.as_ref().is_none_or(|own| own.generation <= stored.generation);

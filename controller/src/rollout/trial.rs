@@ -63,6 +63,9 @@ pub enum Action {
 /// The trial of one change.
 #[derive(Clone, Debug, Default)]
 pub struct Trial {
+    /// Whether the change affects the PROXY protocol. Only then do unreadable connections count, because one client can
+    /// make any number of them.
+    pub(super) changes_proxy_protocol: bool,
     phase: Phase,
     /// The canaries that stopped serving or did not load the settings, in any attempt.
     stopped: BTreeSet<Arc<str>>,
@@ -160,6 +163,11 @@ impl Trial {
                 Some(Action::Begin(canaries))
             }
             Phase::Running(running) => {
+                if self.changes_proxy_protocol && running.comparison.has_unreadable_connections() {
+                    let summary = running.comparison.summary();
+                    self.phase = Phase::Selecting;
+                    return Some(Action::RollBack(summary));
+                }
                 let action = running.step(now_ms, fleet, &mut self.stopped)?;
                 self.phase = Phase::Selecting;
                 Some(action)

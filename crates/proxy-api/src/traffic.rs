@@ -31,6 +31,9 @@ impl TrafficSample {
     /// The status that stands for a failed TLS handshake, as in the logs of several CDNs.
     pub const HANDSHAKE_FAILED: u16 = 525;
 
+    /// The status that stands for a connection whose first bytes are invalid, so that it names no host.
+    pub const UNREADABLE: u16 = 999;
+
     /// Returns whether a status counts as a failure.
     pub fn is_failure(status: u16) -> bool {
         status >= 400

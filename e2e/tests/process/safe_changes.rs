@@ -282,6 +282,15 @@ mod serial {
     }
 
     #[test]
+    fn requiring_the_proxy_protocol_of_clients_that_do_not_send_it_is_rolled_back() -> Result<()> {
+        let fixture = Fixture::start(3)?;
+        let _clients = fixture.clients(6, HOSTS)?;
+        fixture.shop.write("fleet.yaml", &fleet(json!({"proxyProtocolSourceRanges": ["127.0.0.0/8"]})))?;
+        fixture.ctl("wait", 1, &["rolled back", "mostly unreadable connections"])?;
+        fixture.ensure_response(&host(0), "shop/web")
+    }
+
+    #[test]
     fn describing_a_long_deny_list_on_many_paths_delays_no_other_change() -> Result<()> {
         let fixture = Fixture::start(1)?;
         let paths = (0..500).map(|number| {

@@ -135,7 +135,12 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, mut accepted
 }
 
 async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted) -> io::Result<Established> {
-    let (hello, taken) = client_hello::read(&mut socket).await?;
+    let (hello, taken) = client_hello::read(&mut socket).await.inspect_err(|error| {
+        // Health checks disconnect without sending anything, which is another kind of error.
+        if error.kind() == io::ErrorKind::Other {
+            proxy.telemetry.traffic.record_unreadable();
+        }
+    })?;
     let (decision, server_name) = {
         let hello = hello.client_hello();
         let name = hello.server_name().unwrap_or("");

@@ -105,6 +105,7 @@ async fn serve_requests(
             }
             Some(Err(status)) => {
                 handler.proxy.metrics().count_local_response(Reason::BadRequest);
+                handler.proxy.telemetry.traffic.record_unreadable();
                 Box::pin(reject(connection, status)).await?
             }
             None => Next::Close,

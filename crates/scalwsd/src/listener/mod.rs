@@ -243,6 +243,7 @@ async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: MeteredStream, mut 
         // Health checks disconnect without sending anything.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof || is_connection_error(&error) => {}
         Err(error) => {
+            proxy.telemetry.traffic.record_unreadable();
             let listener = accepted.listener;
             tracing::warn!(%listener, %error, repeats = true, "failed to read the PROXY protocol header");
         }

@@ -36,6 +36,13 @@ impl TrafficSampler {
         }
     }
 
+    /// Counts a connection as [`TrafficSample::UNREADABLE`], if traffic is being sampled.
+    pub(crate) fn record_unreadable(&self) {
+        if self.is_on() {
+            *self.sample.lock().statuses.entry(TrafficSample::UNREADABLE).or_default() += 1;
+        }
+    }
+
     /// Returns the requests since the previous call, and starts or continues sampling.
     pub(crate) fn take(&self) -> TrafficSample {
         let now_ms = clock::now_ms();
