@@ -144,6 +144,27 @@ tests:
         summary: Fleet edge/public does not serve the settings of its ProxyFleet (RolledBack).
         description: Its proxies keep the last good settings. Run `scalwsctl status` for the cause.
   - {alertname: ScalwsRolloutStalled, eval_time: 4m, exp_alerts: []}
+- name: a nearly full budget fires, for a namespace and for a fleet
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_budget_used_ratio{fleet="edge/public",object_namespace="shop"}', values: 0.8x5 stale}
+  - {series: 'scalws_controller_budget_used_ratio{fleet="edge/public"}', values: 0.95x5 stale}
+  alert_rule_test:
+  - {alertname: ScalwsBudgetNearlyFull, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsBudgetNearlyFull
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: edge/public, object_namespace: shop}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsbudgetnearlyfull
+        summary: Namespace shop in fleet edge/public is at 80% of its budget.
+        description: Objects beyond it return 503. Run `scalwsctl check`.
+    - exp_labels: {severity: warning, fleet: edge/public}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsbudgetnearlyfull
+        summary: Fleet edge/public is at 95% of its budget.
+        description: Objects beyond it return 503. Run `scalwsctl check`.
+  - {alertname: ScalwsBudgetNearlyFull, eval_time: 7m, exp_alerts: []}
 - name: a failing watch fires; a kind that is not installed does not
   interval: 1m
   input_series:

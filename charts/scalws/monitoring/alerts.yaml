@@ -202,6 +202,14 @@ groups:
       runbook_url: docs/reference/alerts.md#scalwsrolloutstalled
       summary: Fleet {{ $labels.fleet }} does not serve the settings of its ProxyFleet ({{ $labels.reason }}).
       description: Its proxies keep the last good settings. Run `scalwsctl status` for the cause.
+  - alert: ScalwsBudgetNearlyFull
+    expr: max by (fleet, object_namespace) (scalws_controller_budget_used_ratio) >= 0.8
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      runbook_url: docs/reference/alerts.md#scalwsbudgetnearlyfull
+      summary: '{{ with $labels.object_namespace }}Namespace {{ . }} in fleet{{ else }}Fleet{{ end }} {{ $labels.fleet }} is at {{ $value | humanizePercentage }} of its budget.'
+      description: Objects beyond it return 503. Run `scalwsctl check`.
   - alert: ScalwsWatchFailing
     expr: max by (kind) (scalws_controller_watches{state=~"waiting|listing"}) > 0
     for: 5m

@@ -382,10 +382,18 @@ impl Worker {
             self.publisher.fleets.declare(Declared::of(self.translator.cluster()));
         }
         drop(timer);
+        self.report_budgets();
         let references = self.translator.take_changed_references();
         let reloaded = self.source.review_data(self.translator.engine(), &changed, references);
         self.update_status_inputs(changed);
         reloaded
+    }
+
+    fn report_budgets(&self) {
+        let budgets = || self.translator.engine().nearly_full_budgets();
+        if self.publisher.report.read(|report| budgets().ne(&report.budgets)) {
+            self.publisher.report.update(|report| report.budgets = budgets().cloned().collect());
+        }
     }
 
     /// Updates what only status writes depend on. Runs after publishing, so that it does not delay the push.

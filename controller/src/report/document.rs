@@ -63,6 +63,7 @@ impl Report {
             paused: self.objects.paused.clone(),
             unconfirmed: self.objects.unconfirmed.clone(),
             fleets: self.fleet_statuses(now_us),
+            nearly_full_budgets: self.budgets.iter().take(MAX_LISTED).map(ToString::to_string).collect(),
             stale_reason: None,
             changes: self.recent_changes(now_us),
             objects: self.objects.drafts.len(),

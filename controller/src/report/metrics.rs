@@ -61,6 +61,7 @@ struct Gauges {
     paused: Count,
     unconfirmed: Count,
     stalled: Series<Count, 2>,
+    budgets: Series<Gauge<f64, AtomicU64>, 2>,
     last_change: Series<Gauge, 1>,
     certificates: Series<Count, 1>,
     certificate_expiries: Series<Gauge, 2>,
@@ -91,6 +92,7 @@ impl Gauges {
             paused: registry.add("updates_paused", &[], "1 while the mass-deletion guard has paused updates", new()),
             unconfirmed: registry.add("deletions_unconfirmed", &[], "1 while a deleted class or CRD stays in effect until `scalwsctl confirm`", new()),
             stalled: registry.series("rollout_stalled", ["fleet", "reason"], "1 while a fleet serves its last good settings, by reason: `RolledBack` or `SettingInvalid`", new),
+            budgets: registry.series("budget_used_ratio", ["fleet", "object_namespace"], "How much of a budget is asked for, from 0.8 on. The namespace is empty for the budget of the fleet", Gauge::default),
             last_change: registry.series("last_change_timestamp_seconds", ["kind"], "Unix time of the latest entry in `scalwsctl history` for a kind of object", Gauge::default),
             certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for \
                  each fleet, by state: `valid`, `expiring`, `expired`", new),
@@ -127,6 +129,7 @@ impl Gauges {
         self.update_fleets(report);
         self.paused.set(paused.into());
         self.stalled.clear();
+        self.budgets.clear();
         report.read(|report| {
             self.unconfirmed.set(report.objects.unconfirmed.is_some().into());
             for fleet in report.proxies.fleets.keys() {
@@ -134,6 +137,10 @@ impl Gauges {
                 for stalled in [status::RolloutState::RolledBack, status::RolloutState::Rejected] {
                     self.stalled.of([&fleet.to_string(), stalled.reason()]).set((state == Some(stalled)).into());
                 }
+            }
+            for usage in &report.budgets {
+                let namespace = usage.namespace.as_deref().unwrap_or_default();
+                self.budgets.of([&usage.fleet, namespace]).set(usage.percent as f64 / 100.0);
             }
             for (kind, second) in &report.history.latest {
                 self.last_change.of([kind]).set(*second);

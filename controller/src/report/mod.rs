@@ -89,6 +89,8 @@ pub struct Report {
     status_targets: Tracked<StatusTargets>,
     ca_bundles: Tracked<CaBundleStatus>,
     rollouts: Tracked<BTreeMap<FleetName, status::Rollout>>,
+    /// The budgets that are nearly full.
+    pub(crate) budgets: Vec<translate::BudgetUsage>,
     history: history::History,
     /// The ProxyFleets whose new version is being published.
     changed_fleets: Vec<ObjectId>,

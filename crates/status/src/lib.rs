@@ -97,6 +97,9 @@ pub struct Overview {
     /// The deleted classes and CRDs whose routes stay until an operator confirms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unconfirmed: Option<String>,
+    /// Describes the budgets of which 80 % or more is used.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nearly_full_budgets: Vec<String>,
     /// The changes of the last ten minutes without their effects, oldest first; at most 50.
     pub changes: Vec<ChangeRecord>,
     /// Why the controller may be missing changes: a watch is failing.

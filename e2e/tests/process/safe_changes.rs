@@ -125,6 +125,20 @@ fn invalid_access_control_keeps_the_last_good_settings_and_fails_closed_without_
 }
 
 #[test]
+fn a_nearly_full_budget_is_reported_until_it_is_raised() -> Result<()> {
+    const USED: &str = "scalws_controller_budget_used_ratio";
+    let budget = json!({"tenancy": {"budget": {"namespaces": {"blog": 20 << 10}}}});
+    let fixture = Fixture::start_with(&Options::default(), budget)?;
+    until(TIMEOUT, "the alert has a series", || Ok(fixture.gauge(USED, "blog") > 1.0))?;
+    fixture.ctl("check", 0, &["namespace blog needs", "raise spec.settings.tenancy.budget"])?;
+
+    fixture.shop.write("fleet.yaml", &fleet(json!({})))?;
+    fixture.ctl("wait", 0, &[])?;
+    ensure!(!fixture.ctl("check", 0, &[])?.contains("budget"), "the warning remains");
+    fixture.ensure_response(&host(HOSTS - 1), "blog/blog")
+}
+
+#[test]
 fn a_deleted_class_keeps_its_routes_until_an_operator_confirms() -> Result<()> {
     let fixture = Fixture::start(2)?;
     fixture.shop.remove("class.yaml")?;

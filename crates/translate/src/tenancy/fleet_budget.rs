@@ -83,7 +83,7 @@ impl FleetBudget {
         let mut all = Vec::from_iter(self.nearly_full.iter().map(|(name, percent)| (Some(&**name), *percent)));
         let percent = self.taken().saturating_mul(100) / self.budget.fleet_bytes.max(1);
         if percent >= NEARLY_FULL_PERCENT {
-            all.push((None, percent));
+            all.insert(0, (None, percent));
         }
         all
     }

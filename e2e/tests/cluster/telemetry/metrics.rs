@@ -263,6 +263,8 @@ fn mistakes(fixture: &TelemetryFixture) -> Result<()> {
     fixture.rises("scalws_controller_last_change_timestamp_seconds kind=ProxyFleet")?;
     plane.apply(&format!("{fleet}  settings: {{globalAuth: {{url: 'http://sso.test/$unknown'}}}}\n"))?;
     fixture.is("scalws_controller_rollout_stalled reason=SettingInvalid", 1)?;
+    plane.apply(&format!("{fleet}  settings: {{tenancy: {{budget: {{fleetBytes: 1024}}}}}}\n"))?;
+    fixture.rises("scalws_controller_budget_used_ratio")?;
     plane.apply(fleet)?;
     fixture.is("scalws_controller_rollout_stalled", 0)?;
 

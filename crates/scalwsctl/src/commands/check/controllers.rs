@@ -53,6 +53,10 @@ pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) ->
             }
             findings.extend(overview.fleets.iter().flat_map(|fleet| agents(fleet, target)));
             findings.push(versions(overview));
+            for usage in &overview.nearly_full_budgets {
+                let fix = "raise spec.settings.tenancy.budget of the fleet, or delete Ingresses and routes";
+                findings.push(Check("budgets").warning(usage.clone(), fix));
+            }
             let check = Check("objects");
             let all = count(overview.objects, "object");
             findings.push(match overview.troubled {

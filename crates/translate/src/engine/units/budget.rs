@@ -1,5 +1,7 @@
 //! This unit applies the budgets of one [`BudgetScope`].
 
+use std::fmt;
+
 use crate::collections::SmallMap;
 use crate::engine::Engine;
 use crate::fleet_name::BudgetScope;
@@ -17,6 +19,16 @@ pub struct BudgetUsage {
     pub namespace: Option<String>,
     /// How much of the budget is asked for. It can be above 100.
     pub percent: u64,
+}
+
+impl fmt::Display for BudgetUsage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let BudgetUsage { fleet, namespace, percent } = self;
+        match namespace {
+            Some(namespace) => write!(f, "namespace {namespace} needs {percent} % of its budget in fleet {fleet}"),
+            None => write!(f, "fleet {fleet} uses or reserves {percent} % of its budget"),
+        }
+    }
 }
 
 impl Engine {
