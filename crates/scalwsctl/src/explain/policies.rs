@@ -65,7 +65,7 @@ impl<'a> Explainer<'a> {
     pub(super) fn admit_stream(&mut self, route: &RouteAction) -> StepResult {
         let peer = self.request.peer;
         if self.blocked.contains(peer) {
-            return Err(Outcome::closed(router::EarlyResponse::Blocked));
+            return Err(Outcome::closed(EarlyResponse::Blocked));
         }
         let policies = self.live(route).map_err(Outcome::closed)?;
         self.list(&policies);

@@ -10,7 +10,7 @@ use crate::cluster::{FleetName, FleetSettings};
 use crate::objects::{BadSetting, NamespacedName, ObjectId, ProxyFleet, ProxySettings, StringMap};
 use crate::references::grant::GrantView;
 use crate::references::policy_chain::FleetPolicies;
-use crate::tenancy::domains::{Assignment, Domains};
+use crate::tenancy::domains::Domains;
 
 /// Read access to fleets.
 pub(crate) trait FleetView: GrantView {
@@ -90,9 +90,9 @@ impl Rules {
         }
     }
 
-    /// Returns whether `crossNamespacePaths` lets any namespace add paths to a host.
+    /// Returns whether `crossNamespacePaths` lets namespaces that nobody has named add paths to a host.
     pub(crate) fn shares_host(&self, host: &Domain) -> bool {
-        self.settings.tenancy.cross_namespace_paths && matches!(self.domains.find(host), Assignment::Open)
+        self.settings.tenancy.cross_namespace_paths && !self.domains.find(host).is_explicit_for(host)
     }
 
     /// Parses the annotations of an Ingress in `namespace`.

@@ -123,6 +123,8 @@ pub(crate) struct Grants<'a> {
     pub(crate) shares_hosts: bool,
     /// Whether the fleet belongs to one Gateway. Every allowed namespace then counts as the owner.
     pub(crate) has_one_gateway: bool,
+    /// See [`Assignment::is_explicit_for`].
+    pub(crate) is_assigned_explicitly: bool,
 }
 
 impl<'a> Grants<'a> {
@@ -157,7 +159,7 @@ impl<'a> Grants<'a> {
 
     /// Returns whether namespaces that nobody has named may add routes to `host` beside those of `group`.
     fn admits_others(&self, host: &Domain, group: &RouteGroup) -> bool {
-        if self.ownership.as_ref().is_ok_and(|owner| owner.is_assigned) {
+        if self.is_assigned_explicitly {
             return false;
         }
         let is_delegated = group.is_listener_open && (self.has_one_gateway || self.delegates_on(host, group));

@@ -92,7 +92,10 @@ impl Cluster {
             }
             3 | 4 => format!("refused Ingress {at}: {}", refuse(rng, &mut self.ingresses[at])),
             5 => {
-                self.tenancy["budget"]["namespaces"][&namespace] = json!(rng.index(40) << 10);
+                let budget = &mut self.tenancy["budget"];
+                let limit =
+                    if rng.one_in(3) { &mut budget["fleetBytes"] } else { &mut budget["namespaces"][&namespace] };
+                *limit = json!(rng.index(40) << 10);
                 format!("lowered the budget: {}", self.tenancy)
             }
             6 => format!("enlarged Ingress {at}: {}", enlarge(rng, &mut self.ingresses[at])),
@@ -289,7 +292,31 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
 }
 
 #[test]
-fn a_newer_namespace_disables_neither_the_owners_protected_routes_nor_an_authentication_service() {
+fn a_namespace_beyond_its_allowance_keeps_its_hosts_and_opens_none_of_its_routes() {
+    for_random_clusters(testkit::scaled(25, 2_000), |rng, mut cluster| {
+        let before = cluster.proxy();
+        cluster.tenancy["budget"]["namespaces"]["a"] = json!(rng.index(40) << 10);
+        cluster.referenced.push(shared_hosts::ballast("a"));
+        let after = cluster.proxy();
+        let shares_hosts = cluster.tenancy["crossNamespacePaths"] == true;
+        requests(&REQUEST_PATHS).find_map(|request| {
+            let [before, after] = [&before, &after].map(|proxy| proxy.send(request));
+            // On a shared host, the routes of other namespaces stay, and get the requests that they match.
+            let was_own = before.route.as_ref().is_some_and(|(source, _)| source.namespace == "a");
+            let is_others = shares_hosts && was_own && after.outcome != Outcome::Forwarded("a".to_owned());
+            let kind = if before.owner != after.owner {
+                "a host changes its owner"
+            } else {
+                violation(&before, &after, shares_hosts).filter(|_| !is_others)?
+            };
+            let request = Request { ca: request.ca.map(|_| "some"), ..request };
+            Some((kind, format!("\n{request:?}\n{before:?}\n{after:?}\n{}", cluster.describe())))
+        })
+    });
+}
+
+#[test]
+fn a_newer_namespace_neither_disables_nor_opens_the_protected_routes_of_the_owner() {
     for_random_clusters(testkit::scaled(80, 3_000), |rng, mut cluster| {
         // Few random clusters serve their own authentication service.
         if rng.one_in(2) {
@@ -316,17 +343,7 @@ fn a_newer_namespace_disables_neither_the_owners_protected_routes_nor_an_authent
             namespace == response.owner.as_ref()
                 && has(response, &["/allowlist-", "/auth-type", "/auth-url", "/policy"])
         };
-        let authenticates = |request: &Request<'_>| {
-            let named = format!("//{}/", request.host);
-            responses.iter().any(|(other, response)| {
-                (other.host == request.host && has(response, &["//$host/"])) || has(response, &[&named])
-            })
-        };
-        let kept = responses.iter().filter(|(request, response)| {
-            let is_forwarded = matches!(response.outcome, Outcome::Forwarded(_));
-            is_protected(response) || (request.path == "/p/q/r" && is_forwarded && authenticates(request))
-        });
-        let kept: Vec<_> = kept.collect();
+        let kept: Vec<_> = responses.iter().filter(|(_, response)| is_protected(response)).collect();
         (0..2).for_each(|_| cluster.add_intruder(rng));
         if rng.one_in(20) {
             enlarge(rng, cluster.ingresses.last_mut()?);
@@ -336,7 +353,8 @@ fn a_newer_namespace_disables_neither_the_owners_protected_routes_nor_an_authent
             let after = proxy.send(*request);
             let request = Request { ca: request.ca.map(|_| "some"), ..*request };
             let example = || format!("\n{request:?}\n{before:?}\n{after:?}\n{}", cluster.describe());
-            (after.route != before.route).then(|| ("a route loses its requests", example()))
+            (after.route != before.route || violation(before, &after, true).is_some())
+                .then(|| ("a route loses its requests", example()))
         })
     });
 }

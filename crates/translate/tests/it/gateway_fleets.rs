@@ -396,7 +396,7 @@ fn the_access_control_of_the_template_applies_and_its_namespace_gives_no_secret_
     let resources = fixture.resources("a/web");
     assert!(resources.contains("fleet-deny") && !resources.contains("pool"), "{resources}");
     fixture.put([fleet_template(&json!({"settings": {"blockedSourceRanges": ["192.0.2.0/24"]}}))]);
-    let translation = fixture.engine.translation();
+    let translation = fixture.0.translation();
     let mut resources = translation.fleets.values().flat_map(|fleet| fleet.resources.values());
     assert!(resources.any(|one| String::from_utf8_lossy(&one.bytes).contains(r#""blocked":["192.0.2.0/24"]"#)));
     fixture.put([fleet_template(&json!({"settings": {"blockedSourceRanges": ["invalid"]}}))]);

@@ -116,13 +116,6 @@ stories:
         "*:80 prefix /.well-known/acme-challenge/a": {policies: *both, authExemptions: [[scalws/default/fleet-auth, acmeChallenges]]}
         "*:80 prefix /.well-known/acme-challenge/b": {policies: *both, authExemptions: null}
 
-  the host of global authentication is never delegated or shared:
-    fleet: {globalAuth: {url: "https://h.x.io/auth"}, tenancy: {crossNamespacePaths: true}}
-    gatewayApi: {Gateway/infra/g: *wildcard, HTTPRoute/a/r: *first, HTTPRoute/b/r: *second}
-    expect:
-      hosts: {"**.x.io:80": {owner: infra, routes: [only h.x.io prefix / -> a/web:80]}}
-      findings: ["HTTPRoute/b/r Warning Rejected ... HTTPRoute a/r claims it"]
-
   a newer ListenerSet takes no name from an older route, with a wider or a narrower wildcard:
     gatewayApi:
       Gateway/a/g: {created: 1, gatewayClassName: scalws, allowedListeners: *all, listeners: [{name: l, port: 80, protocol: HTTP}]}

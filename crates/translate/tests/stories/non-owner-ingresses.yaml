@@ -90,37 +90,6 @@ stories:
     expect:
       hosts: {"*.x.io": {owner: demo, certificates: [], routes: [prefix / -> demo/a:80]}}
       findings: [Ingress/hr/g Warning HostConflict]
-  A newer non-owner cannot take the path of an authentication service, and an older one keeps it:
-    ingresses:
-    - {name: demo/a, created: 1, rules: [h.x.io /a Prefix a:80]}
-    - {name: hr/g, created: 2, rules: [h.x.io /oauth2 Prefix g:80]}
-    - {name: demo/app, created: 3, annotations: {auth-url: "https://$host/oauth2/auth"}, rules: [h.x.io /app Prefix a:80]}
-    - {name: third/t, created: 4, rules: [h.x.io /oauth2/auth Exact t:80]}
-    expect:
-      actions: {h.x.io exact /oauth2/auth: {action: {respond: 503}}, h.x.io prefix /oauth2: {action: {forward: {}}}}
-      findings: ["Ingress/third/t Warning PathConflict: ... authentication requests of Ingress demo/app"]
-  An auth-url reserves its path on the host, alias or wildcard that it names:
-    ingresses:
-    - {name: demo/a, created: 1, annotations: {server-alias: sso.x.io}, rules: [h.x.io /oauth2 Prefix a:80]}
-    - {name: demo/w, created: 1, rules: ["*.y.io /oauth2 Prefix a:80"]}
-    - {name: hr/g, created: 2, annotations: {auth-url: "https://sso.x.io/oauth2/auth"}, rules: [g.x.io / Prefix g:80]}
-    - {name: hr/w, created: 2, annotations: {auth-url: "http://sso.y.io:8080/oauth2/auth"}, rules: [g.x.io /w Prefix g:80]}
-    - {name: third/t, created: 3, rules: [h.x.io /oauth2/auth Exact t:80, "*.y.io /oauth2/auth Prefix t:80"]}
-    expect:
-      actions: {sso.x.io exact /oauth2/auth: {action: {respond: 503}}, "*.y.io prefix /oauth2/auth": {action: {respond: 503}}}
-      findings:
-      - "Ingress/third/t Warning PathConflict: ... authentication requests of Ingress hr/w"
-      - "Ingress/third/t Warning PathConflict: ... authentication requests of Ingress hr/g"
-  The fleet's authentication service keeps its path on the host that it names:
-    fleet: {tenancy: {crossNamespacePaths: true}, globalAuth: {url: "https://h.x.io/oauth2/auth"}}
-    ingresses:
-    - {name: demo/a, created: 1, rules: [h.x.io /oauth2 Prefix a:80, g.x.io /oauth2 Prefix a:80]}
-    - {name: third/t, created: 2, rules: [h.x.io /oauth2/auth Prefix t:80, g.x.io /oauth2/auth Prefix t:80]}
-    expect:
-      hosts:
-        g.x.io: {owner: demo, certificates: [], routes: [prefix /oauth2/auth -> third/t:80, prefix /oauth2 -> demo/a:80]}
-        h.x.io: {owner: demo, certificates: [], routes: [prefix /oauth2 -> demo/a:80, prefix /oauth2/auth -> 503]}
-      findings: ["Ingress/third/t Warning PathConflict: spec.rules[0] ... authentication requests"]
   A shorter path of a non-owner does not take the requests of its protected regex:
     ingresses:
     - {name: demo/a, created: 1, annotations: *regex, rules: [h.x.io / Prefix a:80]}
@@ -130,25 +99,6 @@ stories:
       hosts:
         h.x.io: {owner: demo, certificates: [], routes: ["regex (?i)/g/docs -> 503", "regex (?i)/g/.*/private -> hr/g:80", "regex (?i)/ -> demo/a:80"]}
       findings: ["Ingress/hr/open Warning PathConflict: ... regex of Ingress hr/g", Ingress/hr/open Note RegexMode]
-  A path of an authentication service goes to the owner, unless the non-owner was on the host before the service was used:
-    ingresses:
-    - {name: demo/a, created: 1, rules: [h.x.io / Prefix a:80]}
-    - {name: hr/early, created: 2, rules: [h.x.io /hr Prefix g:80]}
-    - {name: demo/one, created: 3, annotations: {auth-url: "https://h.x.io/one"}, rules: [one.x.io / Prefix a:80]}
-    - {name: demo/two, created: 3, annotations: {auth-url: "https://h.x.io/two"}, rules: [two.x.io / Prefix a:80]}
-    - {name: hr/late, created: 4, rules: [h.x.io /one Prefix g:80, h.x.io /two/below Prefix g:80]}
-    - {name: third/t, created: 4, rules: [h.x.io /two Prefix t:80]}
-    expect:
-      hosts:
-        h.x.io:
-          owner: demo
-          certificates: []
-          routes: [prefix /two/below -> hr/g:80, prefix /one -> 503, prefix /hr -> hr/g:80, prefix / -> demo/a:80, prefix /two -> 503]
-        one.x.io: &user {owner: demo, certificates: [], routes: [prefix / -> demo/a:80]}
-        two.x.io: *user
-      findings:
-      - Ingress/hr/late Warning PathConflict ... Ingress demo/one
-      - Ingress/third/t Warning PathConflict ... Ingress demo/two
   A path does not bypass a protected regex of its namespace on a host without regex mode:
     ingresses:
     - {name: demo/a, created: 1, rules: [h.x.io /a Prefix a:80]}

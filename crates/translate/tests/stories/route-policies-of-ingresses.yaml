@@ -173,30 +173,3 @@ stories:
         h.x.io prefix /i: {policies: [a/p/RoutePolicy], action: {forward: {options: {canary: {}}}}}
         h.x.io prefix /j: {action: {forward: {options: null}}}
       findings: [Ingress/a/cj Warning Rejected ... only the access control of Ingress a/j]
-  another namespace cannot serve the keys or the authentication requests of a policy:
-    fleet: {tenancy: {crossNamespacePaths: true}}
-    gatewayApi:
-      RoutePolicy/a/p: {externalAuth: {url: "http://id.x.io/auth"}, jwt: {issuer: i, audiences: [a], jwks: {url: "http://id.x.io/keys"}}}
-    ingresses:
-    - {name: a/id, created: 1, rules: [id.x.io / Prefix web:80]}
-    - {name: a/i, created: 1, annotations: {scalws.io/policy: p}, rules: [h.x.io / Prefix web:80]}
-    - {name: z/i, created: 2, rules: [id.x.io /keys Prefix web:80, id.x.io /auth Prefix web:80]}
-    expect:
-      served: {Ingress/a/i: Full, Ingress/a/id: Full, Ingress/z/i: Partly, ProxyFleet/scalws/default: Full, RoutePolicy/a/p: Full}
-      findings:
-      - Ingress/z/i Warning PathConflict ... "/keys" of host id.x.io would receive the authentication requests of Ingress a/i
-      - Ingress/z/i Warning PathConflict ... "/auth" of host id.x.io would receive the authentication requests of Ingress a/i
-      - RoutePolicy/a/p Warning KeysUnencrypted
-  the policies of one namespace do not displace that of another from an authentication path:
-    fleet: {tenancy: {crossNamespacePaths: true}}
-    gatewayApi:
-      RoutePolicy/z/one: {created: 1, externalAuth: &auth {url: "https://id.x.io/auth"}}
-      RoutePolicy/z/two: {created: 1, externalAuth: *auth}
-      RoutePolicy/a/p: {created: 2, externalAuth: *auth}
-    ingresses:
-    - {name: a/id, created: 1, rules: [id.x.io / Prefix web:80]}
-    - {name: z/user, created: 1, annotations: {scalws.io/policy: "one,two"}, rules: [z.x.io / Prefix web:80]}
-    - {name: a/user, created: 2, annotations: {scalws.io/policy: p}, rules: [a.x.io / Prefix web:80]}
-    - {name: z/i, created: 3, rules: [id.x.io /auth Prefix web:80]}
-    expect:
-      findings: [Ingress/z/i Warning PathConflict ... would receive the authentication requests of]

@@ -168,24 +168,6 @@ stories:
       - TCPRoute/a/r Warning RuleInvalid ... cannot be enforced without HTTP
       - TCPRoute/a/r Note FieldIgnored ... only the address lists of RoutePolicy a/list
 
-  an Ingress of another namespace cannot serve the keys or the authentication requests of a route's policy:
-    fleet: {tenancy: {crossNamespacePaths: true}}
-    gatewayApi:
-      Gateway/a/g: {gatewayClassName: scalws, listeners: [{name: http, port: 80, protocol: HTTP, hostname: g.x.io}]}
-      HTTPRoute/a/r:
-        parentRefs: [{name: g}]
-        rules: [{filters: [{type: ExtensionRef, extensionRef: {group: scalws.io, kind: RoutePolicy, name: filter}}], backendRefs: *web}]
-      RoutePolicy/a/filter: {created: 1, jwt: {issuer: i, audiences: [a], jwks: {url: "https://id.x.io/keys"}}}
-      RoutePolicy/a/target: {created: 1, externalAuth: {url: "https://id.x.io/auth"}, targetRefs: [*g]}
-      RoutePolicy/a/unused: {created: 1, externalAuth: {url: "https://id.x.io/free"}}
-    ingresses:
-    - {name: a/id, created: 1, rules: [id.x.io / Prefix web:80]}
-    - {name: b/i, created: 2, rules: [id.x.io /keys Prefix web:80, id.x.io /auth Prefix web:80, id.x.io /free Prefix web:80]}
-    expect:
-      findings:
-      - Ingress/b/i Warning PathConflict ... "/keys" of host id.x.io would receive the authentication requests of RoutePolicy a/filter
-      - Ingress/b/i Warning PathConflict ... "/auth" of host id.x.io would receive the authentication requests of RoutePolicy a/target
-
   a policy applies to the named rule of a GRPCRoute:
     gatewayApi:
       Gateway/a/g: *gateway

@@ -104,3 +104,32 @@ async fn only_an_exempt_backend_keeps_the_credentials_that_a_service_may_replace
     let subrequest = guarded.requested.try_recv().unwrap();
     assert_eq!(super::values(&subrequest, "x-token"), ["Basic YTpi"], "variables for the service see them");
 }
+
+#[tokio::test]
+async fn no_variable_for_another_service_has_the_password_of_a_policy() {
+    let mut guarded = Guarded::new().await;
+    guarded.listen(json!({"computedRequestHeaders": [["x-token", [{"header": "authorization"}]]]})).await;
+    guarded.set_policy(json!({"external": external(&[])})).await;
+    let variant = PolicyName::ROUTE_POLICY.to_owned();
+    let required = PolicyName { namespace: "platform".to_owned(), variant, ..policy_name("p") };
+    let body = json!({"basic": {"users": guarded.fixture.write_key(ALI)}});
+    let id = ResourceId { kind: Kind::Policy, name: required.to_name() };
+    guarded.fixture.commit([raw(id, None, &body.to_string())]).await;
+    guarded.routes(vec![("/", RouteAction { policies: vec![required, policy_name("p")], ..guarded_route() })]).await;
+
+    assert_eq!(guarded.get(&[&login("ali:open sesame")]).await.status, 200);
+    let subrequest = guarded.requested.try_recv().unwrap();
+    assert!(!subrequest.contains("Basic"), "{subrequest}");
+}
+
+#[tokio::test]
+async fn another_spelling_of_a_protected_acme_path_does_not_reach_an_open_route() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(json!({"jwt": jwt()})).await;
+    let open = RouteAction { policies: Vec::new(), ..guarded_route() };
+    let exempt = exempt_route(policy_name("p"), AuthExemption::AcmeChallenges);
+    guarded.routes(vec![("/", open), (ACME_CHALLENGE_PATH, exempt)]).await;
+    for (path, status) in [("acme-challenge/Token", 200), ("acme-challenge/a/b", 401), ("ACME-challenge/a/b", 400)] {
+        assert_eq!(guarded.fetch(1, &format!("GET /.well-known/{path}"), &[]).await.status, status, "{path}");
+    }
+}

@@ -66,6 +66,37 @@ async fn a_subrequest_passes_an_address_check_only_if_its_client_does() {
 }
 
 #[tokio::test]
+async fn a_shared_host_serves_clients_and_mirrors_but_no_authentication_request() {
+    let (mut tenant, mut other) = (Guarded::new().await, Guarded::new().await);
+    authenticate_at(&tenant, &other);
+    tenant.set_policy(external_auth(&[("cdn-loop", "")])).await;
+    other.set_policy(json!({"external": {"target": [{"text": "/check"}]}})).await;
+    let mirror = "CDN-Loop: scalws-1; for=\"192.0.2.1\"";
+    for (shared_host, status) in [(true, 500), (false, 200)] {
+        let login = RouteAction { shared_host, ..act(Action::Forward(forward_to("app"))) };
+        other.routes(vec![("/check", login), ("/", guarded_route())]).await;
+        for headers in [&[][..], &[mirror]] {
+            assert_eq!(tenant.get(headers).await.status, status, "by name");
+            assert_eq!(other.get(headers).await.status, status, "on $host");
+            assert_eq!(other.fetch(2, "GET /check", headers).await.status, 200);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_the_listener_blocks_reaches_no_route_even_through_a_subrequest() {
+    let (mut tenant, mut other) = (Guarded::new().await, Guarded::new().await);
+    authenticate_at(&tenant, &other);
+    tenant.set_policy(external_auth(&[])).await;
+    other.routes(vec![("/", act(Action::Forward(forward_to("app"))))]).await;
+    other.listen(json!({"blocked": ["127.0.0.2"]})).await;
+    for proxy in [&tenant, &other] {
+        assert_eq!(proxy.fetch(2, "GET /", &[]).await.status, 403);
+        assert_eq!(proxy.fetch(3, "GET /", &[]).await.status, 200);
+    }
+}
+
+#[tokio::test]
 async fn a_forged_mark_grants_nothing() {
     let mut guarded = Guarded::new().await;
     guarded.set_policy(json!({"allow": ["127.0.0.3"]})).await;

@@ -27,6 +27,7 @@ struct Route {
     created: i64,
     shares: Vec<Share>,
     policy: Option<&'static str>,
+    shared_host: bool,
     proxy_protocol: Option<config::ProxyProtocol>,
 }
 
@@ -41,6 +42,7 @@ impl Route {
             created: 0,
             shares: vec![share(name, 1)],
             policy: None,
+            shared_host: false,
             proxy_protocol: None,
         }
     }
@@ -69,6 +71,7 @@ impl Route {
         let policies = self.policy.map(policy_name).into_iter().collect();
         let actions = vec![RouteAction {
             policies,
+            shared_host: self.shared_host,
             proxy_protocol: self.proxy_protocol,
             ..RouteAction::of(Action::Stream(self.shares.clone()))
         }];

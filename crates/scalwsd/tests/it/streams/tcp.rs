@@ -192,12 +192,13 @@ async fn an_open_stream_ends_only_when_the_configuration_no_longer_allows_it() {
     fixture.commit([pool_named(&variant, UpstreamProtocol::Raw)]).await;
     let to = |route: &Route, shares| Route { shares, ..route.clone() }.put();
     type Change<'a> = &'a dyn Fn(&Route) -> Edit;
-    let changes: [(&str, bool, Change<'_>); 11] = [
+    let changes: [(&str, bool, Change<'_>); 12] = [
         ("weight 0", true, &|route| to(route, vec![share("a", 0), share("other", 1)])),
         ("other pool settings", true, &|route| to(route, vec![Share::Pool { name: variant.clone(), weight: 1 }])),
         ("listener options", true, &|route| raw_listener(route.listener, &json!({"accessLog": "off"}))),
         ("a new policy", true, &|route| Route { policy: Some("allow"), ..route.clone() }.put()),
         ("denied", false, &|route| Route { policy: Some("deny"), ..route.clone() }.put()),
+        ("blocked", false, &|route| raw_listener(route.listener, &json!({"blocked": ["127.0.0.1"]}))),
         ("a missing policy", false, &|route| Route { policy: Some("missing"), ..route.clone() }.put()),
         ("another backend", false, &|route| to(route, vec![share("other", 1)])),
         ("an invalid backend", false, &|route| to(route, vec![Share::Status { status: 500, weight: 1 }])),

@@ -254,3 +254,28 @@ async fn a_subrequest_passes_no_allow_list_that_has_the_address_of_the_proxy() {
         until(|| denied(&fixture) > 0).await;
     }
 }
+
+#[tokio::test]
+async fn a_stream_route_on_a_shared_host_takes_no_subrequest() {
+    let mut fixture = Fixture::new().await;
+    fixture.self_signed("own").await;
+    let login = crate::backend::Backend::start("login").await;
+    fixture.members("login", &[&login.address]);
+    fixture.members("fleet", &[&format!("127.0.0.1:{}", fixture.https)]);
+    for (subrequests, shared_host, status) in [(true, true, 502), (false, true, 200), (true, false, 200)] {
+        let server_name = "b.x".to_owned();
+        let tls = Some(BackendTls { server_name, insecure_skip_verify: true, subrequests, ..BackendTls::default() });
+        let members = MemberSource::Set(set_name("fleet"));
+        let body = Body::Pool(PoolBody { members, protocol: UpstreamProtocol::Http1, tls, restriction: None });
+        let edits = [
+            put(Kind::Pool, pool_name("fleet").to_name(), None, &body),
+            crate::fixture::pool("login", UpstreamProtocol::Raw),
+            host(fixture.http, "a.x", None),
+            fragment(&[fixture.http], "a.x", vec![("/", act(Action::Forward(forward_to("fleet"))))]),
+            stream_host(&fixture, "b.x", Some("own")),
+            Route { shared_host, ..route(&fixture, "login", "b.x") }.put(),
+        ];
+        assert_eq!(fixture.commit(edits).await.not_live, []);
+        assert_eq!(get(fixture.http, "a.x", "/").await.status, status, "{subrequests} {shared_host}");
+    }
+}

@@ -104,7 +104,15 @@ fn translation_agrees_with_the_model() {
     for seed in 0..testkit::scaled(60, 5_000) {
         let mut rng = Rng::new(seed);
         let mut engine = Engine::new(settings());
-        engine.apply(Vec::new());
+        // The model knows no budget, because none may change an owner.
+        let budget = [json!({}), json!({"namespaceBytes": 16 << 10}), json!({"fleetBytes": 32 << 10})]
+            [seed as usize % 3]
+            .clone();
+        let mut first = vec![shared_hosts::fleet(&json!({"budget": budget}))];
+        if seed % 30 == 1 {
+            first.push(shared_hosts::ballast("a"));
+        }
+        engine.apply(first.into_iter().map(object).map(Change::Put).collect());
         let (mut objects, mut table, mut domains) = (Vec::new(), Table::new(), Vec::new());
         let mut owners = Table::new();
         for now in 0..25 {
@@ -118,7 +126,9 @@ fn translation_agrees_with_the_model() {
                 );
                 domains.retain(|_| rng.one_in(2));
                 let entries = domains.iter().map(|(domain, names)| json!({"domain": domain, "namespaces": names}));
-                changes.push(Change::Put(object(shared_hosts::fleet(&json!({"domains": Vec::from_iter(entries)})))));
+                changes.push(Change::Put(object(shared_hosts::fleet(
+                    &json!({"domains": Vec::from_iter(entries), "budget": budget}),
+                ))));
             }
             // The table from before the step is an input of the pure function.
             let mut input = engine.cluster().clone();
@@ -131,7 +141,8 @@ fn translation_agrees_with_the_model() {
                 engine.apply(changes);
             }
             let context = format!("seed {seed}, step {now}: {domains:?} {table:?}\n{objects:#?}");
-            assert!(translate(&input) == engine.translation(), "{context}");
+            // How a full fleet is divided is only recorded after the step.
+            assert!(budget.get("fleetBytes").is_some() || translate(&input) == engine.translation(), "{context}");
             assert!(translate(engine.cluster()) == engine.translation(), "{context}");
 
             owners = model::step(&mut table, &owners, &objects, &domains);

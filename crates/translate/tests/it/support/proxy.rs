@@ -156,10 +156,10 @@ impl Proxy {
         (outcome.unwrap_or(Outcome::Status(503)), Some((routes.source.clone(), false)))
     }
 
-    /// Returns the host that serves `name`, unless the name was free for the intruder to claim or is delegated.
+    /// Returns the host that serves `name`, unless the name was free for the intruder to claim.
     fn claimed_host(&self, name: &str) -> Option<MatchedHost<'_, Routes, HostBody>> {
         let table = self.router.find_host(ListenerName::tcp(80), name)?;
-        let host = table.host().filter(|host| host.options != translate::GATEWAY_LISTENER)?;
+        let host = table.host()?;
         (!table.name().domain.is_any() && host.owner != INTRUDER).then_some(table)
     }
 
@@ -176,7 +176,7 @@ impl Proxy {
                 let other = external.host.as_ref().map(|name| self.claimed_host(name));
                 let table = other.as_ref().map_or(Some(table), Option::as_ref);
                 let route = external.target.literal().and_then(|path| self.find(table?, path).ok()??.1);
-                route.is_some_and(|route| act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
+                route.is_some_and(|route| !route.shared_host && act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
             });
             let has_credentials = policy.basic.is_some() || policy.jwt.is_some();
             let denies_all = policy.rules.iter().any(|rule| rule.when.is_empty());
@@ -196,8 +196,10 @@ impl Proxy {
                 return None;
             }
             let rules = route.policies.iter().filter_map(|name| match route.auth_exemption(name) {
-                Some(_) => AccessRules::of(name, &self.policies[name].without_authentication()),
-                None => AccessRules::of(name, &self.policies[name]),
+                Some(config::AuthExemption::All) => {
+                    AccessRules::of(name, &self.policies[name].without_authentication())
+                }
+                _ => AccessRules::of(name, &self.policies[name]),
             });
             Some(Access {
                 to_https: route.to_https.is_some(),

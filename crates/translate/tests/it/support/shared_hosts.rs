@@ -84,7 +84,13 @@ pub(crate) fn start() -> Vec<Change> {
 }
 
 pub(crate) fn change() -> impl Strategy<Value = Change> {
-    let budgets = vec![json!({}), json!({}), json!({"namespaceBytes": 16 << 10}), json!({"namespaceBytes": 48 << 10})];
+    let budgets = vec![
+        json!({}),
+        json!({}),
+        json!({"namespaceBytes": 16 << 10}),
+        json!({"namespaceBytes": 48 << 10}),
+        json!({"fleetBytes": 40 << 10}),
+    ];
     let tenancy = (prop::bool::weighted(0.7), select(budgets)).prop_map(|(shared, budget)| {
         fleet(&json!({"crossNamespacePaths": shared, "budget": budget, "allowedResponseHeaders": ["x-a"]}))
     });
@@ -97,4 +103,20 @@ pub(crate) fn change() -> impl Strategy<Value = Change> {
     ];
     (value.prop_map(object), prop::bool::weighted(0.2))
         .prop_map(|(object, gone)| if gone { Change::Delete(object.reference()) } else { Change::Put(object) })
+}
+
+/// Returns a refused Ingress that is older than all others and claims nothing. It uses up the allowance of its
+/// namespace, so that later refused objects cannot keep their paths.
+pub(crate) fn ballast(namespace: &str) -> Value {
+    let secrets = Vec::from_iter((0..1_024).map(|number| json!({"secretName": format!("b{number}")})));
+    let mut ingress = super::gateway_api::manifest(
+        "Ingress",
+        namespace,
+        "ballast",
+        0,
+        json!({"ingressClassName": "nginx", "tls": secrets}),
+    );
+    ingress["apiVersion"] = json!("networking.k8s.io/v1");
+    ingress["metadata"]["creationTimestamp"] = json!("2020-01-01T00:00:00Z");
+    ingress
 }

@@ -1,5 +1,7 @@
 //! The budgets of a namespace and of a fleet bound what objects cost, and refuse no older object for a newer one.
 
+mod refused;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
@@ -241,31 +243,6 @@ fn joined_ca_bundles_are_limited_and_a_single_one_is_not() {
     }
 }
 
-#[test]
-fn refused_objects_keep_their_claims_only_up_to_a_limit() {
-    let listener =
-        |i| json!({"name": format!("l{i}"), "port": 80, "protocol": "HTTP", "hostname": format!("*.l{i}.io")});
-    let gateway = json!({"gatewayClassName": "scalws", "listeners": (0..2).map(listener).collect::<Vec<_>>()});
-    // Each route costs about 20 MiB, because its 2 fragments have 5,000 matches each and large actions.
-    let set = [json!({"name": "x", "value": "x".repeat(1_000)})];
-    let rule = json!({"matches": vec![json!({}); 5_001], "filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": set}}]});
-    let route = |i: usize| {
-        let hostnames = [format!("r{i}.l0.io"), format!("r{i}.l1.io")];
-        let spec = json!({"parentRefs": [{"name": "g"}], "hostnames": hostnames, "rules": [rule]});
-        put(gateway_api::manifest("HTTPRoute", "a", &format!("r{i}"), i, spec))
-    };
-    let first =
-        [fleet(&json!({"namespaceBytes": 100 * KIB})), put(gateway_api::manifest("Gateway", "a", "g", 0, gateway))];
-    let engine = start(first.into_iter().chain((1..9).map(route)));
-    let messages = refusals(&engine);
-    assert!(
-        !messages["a/r7"].contains("does not claim") && messages["a/r8"].contains("does not claim"),
-        "{messages:?}"
-    );
-    assert_eq!(get(&engine, "r7.l0.io").0, Outcome::Status(503));
-    assert_eq!(get(&engine, "r8.l0.io").0, Outcome::Status(404));
-}
-
 /// Returns a fleet that four Ingresses of two namespaces fill.
 fn full_fleet() -> Engine {
     let objects = [("a", "one", 1), ("a", "two", 2), ("b", "one", 3), ("b", "two", 4)];
@@ -301,10 +278,10 @@ fn a_full_fleet_refuses_new_objects_until_there_is_room() {
 }
 
 #[test]
-fn an_old_object_that_grows_in_a_full_fleet_displaces_no_other() {
+fn an_old_object_that_grows_in_a_full_fleet_displaces_no_other_namespace() {
     let mut engine = full_fleet();
     engine.apply(vec![put(ingress("a", "one", 1, 10))]);
-    assert_eq!(refused(&engine), [""; 0], "it fits in the reserve");
+    assert_eq!(refused(&engine), [""; 0], "served objects may grow");
     let restarted = start(engine.cluster().iter().cloned().map(Change::Put));
     assert_eq!(refused(&restarted), [""; 0]);
 
@@ -345,18 +322,66 @@ fn no_change_in_one_namespace_refuses_a_served_object_of_another() {
     }
 }
 
+/// Returns an Ingress of about 0.55 MiB.
+fn costly(namespace: &str, number: usize) -> Value {
+    let mut ingress = ingress(namespace, &format!("i{number}"), number, 1);
+    ingress["metadata"]["annotations"] = support::prefixed(&json!({"use-regex": true}));
+    ingress["spec"]["rules"][0]["http"]["paths"][0]["path"] = json!("/0(x[a-z]{10000})?");
+    ingress
+}
+
 #[test]
-fn the_regexes_of_a_route_that_claims_nothing_are_not_compiled() {
-    let allocated = |section: &str| {
-        let listener = json!({"name": "web", "protocol": "HTTP", "port": 80});
-        let gateway = json!({"gatewayClassName": "scalws", "listeners": [listener]});
-        let rule = json!({"matches": [{"path": {"type": "RegularExpression", "value": "/[a-z]{9000}"}}]});
-        let route = json!({"parentRefs": [{"name": "g", "sectionName": section}], "rules": [rule]});
-        let mut engine = Engine::new(Settings::local(80, 443));
-        engine.apply(vec![put(gateway_api::manifest("Gateway", "a", "g", 0, gateway))]);
-        let route = put(gateway_api::manifest("HTTPRoute", "a", "r", 1, route));
-        allocation_counter::measure(|| drop(engine.apply(vec![route]))).bytes_total
+fn large_namespaces_cannot_fill_the_reserve_of_small_ones() {
+    let mut engine = start([fleet(&json!({"fleetBytes": 8 << 20}))]);
+    for number in 0..20 {
+        engine.apply(vec![put(costly(["a", "b"][number % 2], number))]);
+    }
+    engine.apply((20..120).map(|number| put(ingress("a", &format!("i{number}"), number, 1))).collect());
+    assert!(((7 << 20) - 8_192..=7 << 20).contains(&engine.cost()), "{}", engine.cost());
+    engine.apply(vec![service("a", "i0"), slice("a", "i0", 10_000)]);
+    assert!(engine.cost() > 8 << 20, "endpoints are admitted in a full fleet");
+
+    let waiting = refused(&engine);
+    engine.apply(vec![put(costly("small", 0)), put(ingress("tiny", "i", 0, 1))]);
+    assert_eq!(refused(&engine), waiting);
+    engine.apply(vec![put(costly("small", 1))]);
+    assert_eq!(refused(&engine).len(), waiting.len() + 1);
+
+    engine
+        .apply((0..20).step_by(2).map(|number| delete(costly("a", number))).chain([delete(costly("b", 1))]).collect());
+    assert_eq!(refused(&engine), [""; 0]);
+}
+
+#[test]
+fn after_a_restart_old_objects_that_have_grown_displace_no_smaller_namespace() {
+    let hostile = (0..40).map(|number| put(costly("a", number)));
+    let honest = (100..106).map(|number| put(costly("b", number)));
+    let engine = start(hostile.chain(honest).chain([fleet(&json!({"fleetBytes": 8 << 20}))]));
+    let refused = refused(&engine);
+    assert!(!refused.is_empty() && refused.iter().all(|key| key.starts_with("a/")), "{refused:?}");
+}
+
+#[test]
+fn budgets_are_reported_from_eighty_percent() {
+    let mut engine = start([fleet(&json!({"namespaceBytes": 100 * KIB, "fleetBytes": 200 * KIB}))]);
+    let mut reported = |namespace, paths| {
+        engine.apply(vec![put(ingress(namespace, "i", 0, paths))]);
+        Vec::from_iter(engine.nearly_full_budgets().map(|it| (it.namespace.clone().unwrap_or_default(), it.percent)))
     };
-    let [attached, detached] = ["web", "missing"].map(allocated);
-    assert!(detached * 10 < attached, "{detached} and {attached} bytes");
+    assert_eq!(reported("a", 73), []);
+    assert_eq!(reported("b", 74), [(String::new(), 80), ("b".to_owned(), 80)]);
+    assert_eq!(reported("b", 1), []);
+}
+
+#[test]
+fn blocking_an_address_translates_no_object_again() {
+    let mut engine = start((0..20).map(|number| put(costly("a", number))).chain([fleet(&json!({}))]));
+    for ranges in [json!(["192.0.2.1"]), json!(["192.0.2.1", "192.0.2.2"]), json!([])] {
+        let mut fleet = shared_hosts::fleet(&json!({}));
+        fleet["spec"]["settings"]["blockedSourceRanges"] = ranges;
+        let before = engine.translation();
+        engine.apply(vec![put(fleet)]);
+        assert_eq!(engine.units_run(), 2);
+        assert!(refused(&engine).is_empty() && engine.translation() != before);
+    }
 }
