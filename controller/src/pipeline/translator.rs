@@ -148,7 +148,7 @@ impl Translator {
             _ => None,
         };
         self.step_file.set(Some(&Step { entry }));
-        self.watchdog.arm(limit.unwrap_or_else(|| watchdog::limit(self.cluster().len() + changes.len())));
+        self.watchdog.arm(limit.unwrap_or_else(|| watchdog::limit(self.cluster(), &changes)));
         self.set_time();
         let delta = catch_unwind(AssertUnwindSafe(|| {
             #[cfg(all(feature = "poison", debug_assertions))]

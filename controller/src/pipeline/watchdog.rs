@@ -9,21 +9,26 @@ use std::time::Duration;
 use anyhow::anyhow;
 use parking_lot::Mutex;
 use rustix::process::Pid;
+use translate::{Change, ClusterState};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const MIN_LIMIT: Duration = Duration::from_secs(20);
 /// One change can affect every object. Unoptimized builds are much slower.
-const PER_OBJECT: Duration = Duration::from_millis(if cfg!(debug_assertions) { 10 } else { 1 });
+const PER_OBJECT_OR_KIB: Duration = Duration::from_millis(if cfg!(debug_assertions) { 10 } else { 1 });
 /// The unit of CPU times in `/proc` (`USER_HZ`).
 const TICK: Duration = Duration::from_millis(10);
 
-/// Returns the CPU time that one step may take in a cluster of `objects` objects.
-pub(super) fn limit(objects: usize) -> Duration {
+/// Returns the CPU time that one step may take to apply `changes`.
+pub(super) fn limit(cluster: &ClusterState, changes: &[Change]) -> Duration {
     #[cfg(all(feature = "poison", debug_assertions))]
     if let Some(limit) = crate::poison::step_limit() {
         return limit;
     }
-    MIN_LIMIT + PER_OBJECT.saturating_mul(u32::try_from(objects).unwrap_or(u32::MAX))
+    // Even the objects that a budget refuses are parsed, in time linear in their size.
+    let size = |change: &Change| if let Change::Put(object) = change { object.size() } else { 0 };
+    let bytes = cluster.bytes() + changes.iter().map(size).sum::<usize>();
+    let units = (cluster.len() + changes.len()).max(bytes >> 10);
+    MIN_LIMIT + PER_OBJECT_OR_KIB.saturating_mul(u32::try_from(units).unwrap_or(u32::MAX))
 }
 
 /// Watches one step at a time.

@@ -56,6 +56,7 @@ pub struct ClusterState {
     pinned_hosts: Table<NamespacedName, BTreeSet<Domain>>,
     detached_policies: DetachedPolicies,
     fleet_shares: FleetShares,
+    bytes: usize,
     /// The certificates that are served in place of invalid ones.
     pub kept_certificates: KeptCertificates,
     ingresses: Objects,
@@ -88,6 +89,7 @@ impl ClusterState {
             owner_table: OwnerTable::default(),
             pinned_hosts: Table::default(),
             fleet_shares: FleetShares::default(),
+            bytes: 0,
             kept_certificates: KeptCertificates::default(),
             ingresses: Objects::default(),
             classes: Objects::default(),
@@ -112,6 +114,7 @@ impl ClusterState {
     pub fn apply(&mut self, change: &Change) {
         if let Some(id) = change.object_id() {
             let new = if let Change::Put(new) = change { Some(&**new) } else { None };
+            self.bytes = self.bytes + new.map_or(0, Object::size) - self.object(&id).map_or(0, |old| old.size());
             let mut detached = std::mem::take(&mut self.detached_policies);
             detached.update(self.object(&id).map(Arc::as_ref), new, self.time, |target| self.object(target).is_some());
             self.detached_policies = detached;
@@ -228,6 +231,11 @@ impl ClusterState {
 
     pub(crate) fn owner_table_mut(&mut self) -> &mut OwnerTable {
         &mut self.owner_table
+    }
+
+    /// Returns the sum of [`Object::size`].
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Returns how full fleets are divided among their namespaces.
