@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use translate::{Change, Engine, ObjectKind};
+use translate::{Change, Engine, ObjectKind, Shares};
 
 use crate::deletion_guard::{DefinitionGuard, StoredDefinitions};
 use crate::report::StatusView;
@@ -14,6 +14,8 @@ use crate::rollout::{LastGood, Rollouts};
 
 /// The minimum interval between reviews of the kept classes, each of which visits all objects.
 const REVIEW_MS: u64 = 1_000;
+/// The minimum interval between changes of the stored shares, which any tenant of a full fleet can cause.
+const SHARES_MS: u64 = 10_000;
 
 /// What a leader stores for its successors.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +24,9 @@ pub struct StoredState {
     /// The last good settings of the fleets that a class references.
     pub(super) fleets: BTreeMap<String, LastGood>,
     pub(super) definitions: StoredDefinitions,
+    /// See [`translate::FleetShares::waiting`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) shares: BTreeMap<String, Shares>,
 }
 
 /// What a replica would store, and whether it expects the leader to store something else.
@@ -44,6 +49,9 @@ pub struct Safeguards {
     is_dirty: bool,
     needs_review: bool,
     next_review_ms: u64,
+    shares: BTreeMap<String, Shares>,
+    has_new_shares: bool,
+    next_shares_ms: u64,
 }
 
 impl Safeguards {
@@ -52,7 +60,18 @@ impl Safeguards {
         let rollouts = Rollouts::default();
         let definitions = DefinitionGuard::default();
         let shared = watch::Sender::default();
-        Safeguards { rollouts, definitions, status, shared, is_dirty: true, needs_review: false, next_review_ms: 0 }
+        Safeguards {
+            rollouts,
+            definitions,
+            status,
+            shared,
+            is_dirty: true,
+            needs_review: false,
+            next_review_ms: 0,
+            shares: BTreeMap::new(),
+            has_new_shares: false,
+            next_shares_ms: 0,
+        }
     }
 
     /// Subscribes to the state to store.
@@ -91,7 +110,9 @@ impl Safeguards {
 
     /// Returns when to publish even without changes.
     pub fn next_step_ms(&self) -> Option<u64> {
-        self.rollouts.next_step_ms().into_iter().chain(self.needs_review.then_some(self.next_review_ms)).min()
+        let review = self.needs_review.then_some(self.next_review_ms);
+        let shares = self.has_new_shares.then_some(self.next_shares_ms);
+        [self.rollouts.next_step_ms(), review, shares].into_iter().flatten().min()
     }
 
     /// Turns the next changes into those to translate. [`Safeguards::published`] must follow, even if there are none.
@@ -105,6 +126,11 @@ impl Safeguards {
             self.is_dirty = true;
             changes.extend(self.definitions.review(engine));
         }
+        if self.has_new_shares && now_ms >= self.next_shares_ms {
+            self.shares.clone_from(&engine.cluster().fleet_shares.waiting);
+            self.next_shares_ms = now_ms + SHARES_MS;
+            self.is_dirty = true;
+        }
         self.rollouts.filter(changes, &self.status);
         changes.extend(self.rollouts.step(now_ms, &self.status));
         for kind in changes.iter().filter_map(Change::object_id).map(|id| id.kind()) {
@@ -115,6 +141,7 @@ impl Safeguards {
 
     /// Ends trials, and updates the report and the state to store.
     pub fn published(&mut self, engine: &Engine) {
+        self.has_new_shares = self.shares != engine.cluster().fleet_shares.waiting;
         let has_rollouts = self.rollouts.published(&self.status);
         if !std::mem::take(&mut self.is_dirty) && !has_rollouts {
             return;
@@ -126,7 +153,11 @@ impl Safeguards {
         let declared = Arc::clone(&self.status.fleets.declared().borrow());
         let fleets = self.rollouts.last_good().filter(|(name, _)| declared.get(name).is_some_and(|it| it.consented));
         let fleets = fleets.map(|(name, good)| (name.to_string(), good.clone())).collect();
-        let state = Some(Arc::new(StoredState { fleets, definitions: self.definitions.to_stored(engine) }));
+        let state = Some(Arc::new(StoredState {
+            fleets,
+            definitions: self.definitions.to_stored(engine),
+            shares: self.shares.clone(),
+        }));
         let new = SharedState { state, awaits_leader };
         self.shared.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
     }

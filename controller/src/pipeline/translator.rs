@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use k8s_openapi::jiff::Timestamp;
-use translate::{Change, ClusterState, Delta, Engine, Object, ObjectId, ObjectKind, OwnerTable, Settings};
+use translate::{Change, ClusterState, Delta, Engine, Object, ObjectId, ObjectKind, OwnerTable, Settings, Shares};
 
 use super::quarantine::{BACKOFF_SECONDS, Quarantine};
 use super::step_file::{Step, StepFile};
@@ -79,6 +79,13 @@ impl Translator {
     pub(super) fn restore_owner_table(&mut self, table: &OwnerTable) -> Delta {
         self.set_time();
         self.engine.restore_owner_table(table)
+    }
+
+    /// See [`Engine::restore_fleet_shares`]. A running engine keeps its own.
+    pub(super) fn restore_fleet_shares(&mut self, shares: &BTreeMap<String, Shares>) {
+        if !self.has_started {
+            self.engine.restore_fleet_shares(shares.clone());
+        }
     }
 
     fn set_time(&mut self) {
@@ -166,7 +173,7 @@ impl Translator {
         let owners = self.cluster().owner_table().clone();
         let failed = self.engine.cluster();
         let mut state = ClusterState::new(failed.settings().clone());
-        let shares = failed.fleet_shares().clone();
+        let shares = failed.fleet_shares.waiting.clone();
         let mut kept = failed.kept_certificates.clone();
         let mut published = None;
         if let Some(before) = before {

@@ -55,7 +55,8 @@ pub struct ClusterState {
     /// The hosts that each oversized Ingress claims first.
     pinned_hosts: Table<NamespacedName, BTreeSet<Domain>>,
     detached_policies: DetachedPolicies,
-    fleet_shares: FleetShares,
+    /// How full fleets are divided among their namespaces.
+    pub fleet_shares: FleetShares,
     bytes: usize,
     /// The certificates that are served in place of invalid ones.
     pub kept_certificates: KeptCertificates,
@@ -236,15 +237,6 @@ impl ClusterState {
     /// Returns the sum of [`Object::size`].
     pub fn bytes(&self) -> usize {
         self.bytes
-    }
-
-    /// Returns how full fleets are divided among their namespaces.
-    pub fn fleet_shares(&self) -> &FleetShares {
-        &self.fleet_shares
-    }
-
-    pub(crate) fn fleet_shares_mut(&mut self) -> &mut FleetShares {
-        &mut self.fleet_shares
     }
 
     pub(crate) fn detached_policies(&self) -> &DetachedPolicies {

@@ -70,6 +70,16 @@ impl FleetName {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct BudgetScope(FleetName);
 
+/// Formats a ProxyFleet as `NAMESPACE/NAME`, and the own fleets of a namespace's Gateways as `NAMESPACE/*`.
+impl fmt::Display for BudgetScope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.proxy_fleet() {
+            Ok(fleet) => write!(f, "{fleet}"),
+            Err(namespace) => write!(f, "{namespace}/*"),
+        }
+    }
+}
+
 impl BudgetScope {
     pub(crate) fn of(fleet: &FleetName) -> BudgetScope {
         BudgetScope(if fleet.is_of_gateway() { FleetName::new(&fleet.namespace, "") } else { fleet.clone() })

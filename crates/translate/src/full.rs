@@ -17,6 +17,7 @@ use crate::references::certificate::{self, CertificateState};
 use crate::references::files::Files;
 use crate::references::pool;
 use crate::stages::{DecidedHost, Key, Stages, Unit, View, annotation_reads, emit, fleet_reads};
+use crate::tenancy::fleet_budget::Division;
 
 /// Translates a cluster state from scratch. [`crate::Engine`] reaches the same result incrementally.
 pub fn translate(cluster: &ClusterState) -> Translation {
@@ -167,8 +168,9 @@ fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
 
 fn admit_all(cluster: &ClusterState, stages: &mut Stages) {
     let scopes: Vec<_> = stages.budgets.sorted().into_iter().map(|(scope, _)| scope.clone()).collect();
+    let division = if cluster.fleet_shares.is_recorded { Division::Replay } else { Division::Decide };
     for scope in scopes {
-        stages.admit(cluster, &scope);
+        stages.admit(cluster, &scope, division);
     }
     for key in cluster.ingress_keys() {
         let Some(parsed) = stages.admitted_ingress(key) else { continue };

@@ -49,7 +49,7 @@ pub use cluster::{
 };
 pub use engine::{BudgetUsage, ClassUsage, Engine, HostOwner};
 pub use fleet::{Addresses, default_backend_fragment};
-pub use fleet_shares::FleetShares;
+pub use fleet_shares::{FleetShares, Shares};
 pub use full::translate;
 pub use gateway::host::GATEWAY_LISTENER;
 pub use gateway::placement::GATEWAY_CLASS_LABEL;

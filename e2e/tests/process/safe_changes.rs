@@ -139,6 +139,27 @@ fn a_nearly_full_budget_is_reported_until_it_is_raised() -> Result<()> {
 }
 
 #[test]
+fn an_object_that_waits_for_room_in_the_fleet_still_waits_after_a_restart() -> Result<()> {
+    let fixture = Fixture::start_with(&Options::default(), json!({"tenancy": {"budget": {"fleetBytes": 1 << 20}}}))?;
+    let paths = (0..1_100).map(|number| {
+        let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+        json!({"path": if number == 0 { "/".to_owned() } else { format!("/{number}") }, "pathType": "Prefix", "backend": backend})
+    });
+    let spec =
+        json!({"ingressClassName": "edge", "rules": [{"host": "big.test", "http": {"paths": Vec::from_iter(paths)}}]});
+    let metadata = json!({"namespace": "shop", "name": "big"});
+    let big = json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec});
+    fixture.shop.write("big.yaml", &big.to_string())?;
+    for _ in 0..2 {
+        fixture.ctl("wait", 0, &["the fleet has less than that left"])?;
+        fixture.ensure_response("big.test", "503")?;
+        fixture.ensure_response(&host(0), "shop/web")?;
+        fixture.up.restart("scalws-controller", "")?;
+    }
+    Ok(())
+}
+
+#[test]
 fn a_deleted_class_keeps_its_routes_until_an_operator_confirms() -> Result<()> {
     let fixture = Fixture::start(2)?;
     fixture.shop.remove("class.yaml")?;

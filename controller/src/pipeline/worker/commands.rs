@@ -58,6 +58,9 @@ impl Worker {
 
     /// Applies what a leader has stored. Before the first publication, it becomes part of that.
     pub(crate) fn restore_state(&mut self, state: Option<StoredState>) {
+        if let Some(state) = &state {
+            self.translator.restore_fleet_shares(&state.shares);
+        }
         let mut passed =
             self.guard.set_unconfirmed(&state.as_ref().map(|it| it.definitions.kinds.clone()).unwrap_or_default());
         let confirmed = self.safeguards.restore(state);

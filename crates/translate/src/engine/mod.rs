@@ -19,7 +19,7 @@ use compact_str::CompactString;
 use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
 use crate::fleet_name::BudgetScope;
-use crate::fleet_shares::FleetShares;
+use crate::fleet_shares::Shares;
 use crate::kept_certificates::KeptCertificates;
 use crate::model::{Delta, Translation};
 use crate::objects::ObjectId;
@@ -111,8 +111,8 @@ impl Engine {
     }
 
     /// Divides full fleets as another engine did. Call it before the first step.
-    pub fn restore_fleet_shares(&mut self, shares: FleetShares) {
-        *self.cluster.fleet_shares_mut() = shares;
+    pub fn restore_fleet_shares(&mut self, waiting: BTreeMap<String, Shares>) {
+        self.cluster.fleet_shares.waiting = waiting;
     }
 
     /// Serves the certificates that another engine has kept. Call it before the first step.
@@ -155,6 +155,7 @@ impl Engine {
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
         *self = Engine { cluster, started: true, ..Engine::new(Settings::local(80, 443)) };
         self.changed_rows.extend(self.cluster.owner_table().ids().map(|id| (id, None)));
+        self.cluster.fleet_shares.is_recorded = true;
         self.enqueue_all();
         self.run();
         let whole = self.ledger.finish();

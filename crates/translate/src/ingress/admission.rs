@@ -84,7 +84,7 @@ fn host_uses(parsed: &Parsed) -> impl Iterator<Item = (&Domain, HostUse)> {
     parsed.domains.iter().filter_map(move |(name, claim)| {
         // The modes of a host also protect the paths of other namespaces.
         let has_regex = claim.routes.iter().any(|route| route.expression.is_some());
-        let modes = (has_regex, access.client_certificates.is_some(), routing.passthrough);
+        let modes = (has_regex, claim.wants_tls, access.client_certificates.is_some(), routing.passthrough);
         let kind = (claim.weak, claim.routes.is_empty(), parsed.has_rule(claim), modes);
         Some((name, HostUse::new(parsed.fleet.as_ref()?, name, kind)))
     })

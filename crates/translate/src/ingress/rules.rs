@@ -92,7 +92,7 @@ impl Rules {
 
     /// Returns whether `crossNamespacePaths` lets namespaces that nobody has named add paths to a host.
     pub(crate) fn shares_host(&self, host: &Domain) -> bool {
-        self.settings.tenancy.cross_namespace_paths && !self.domains.find(host).is_explicit_for(host)
+        self.settings.tenancy.cross_namespace_paths && !self.domains.find(host).is_explicit()
     }
 
     /// Parses the annotations of an Ingress in `namespace`.

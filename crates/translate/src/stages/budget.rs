@@ -14,7 +14,7 @@ use crate::ingress::parse::Parsed;
 use crate::objects::{Budget, NamespacedName, ObjectId};
 use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, Usage};
-use crate::tenancy::fleet_budget::BudgetContext;
+use crate::tenancy::fleet_budget::{BudgetContext, Division};
 use crate::tenancy::refusal::Refusal;
 
 /// Returns the cost of the data behind a reference.
@@ -60,14 +60,20 @@ impl Stages {
     /// the number of checks.
     ///
     /// The settings are its only declared read. A change of data reaches it through [`Stages::scopes_of_namespaces`].
-    pub(crate) fn admit(&mut self, cluster: &ClusterState, scope: &BudgetScope) -> (BTreeSet<Age>, usize) {
+    pub(crate) fn admit(
+        &mut self,
+        cluster: &ClusterState,
+        scope: &BudgetScope,
+        division: Division,
+    ) -> (BTreeSet<Age>, usize) {
         let Some(mut objects) = self.budgets.remove(scope) else { return Default::default() };
         let default = Budget::default();
         let result = objects.settle(&BudgetContext {
             budget: self.budget_of(scope).unwrap_or(&default),
             data: &|id| data(cluster, id),
             owners: cluster.owner_table(),
-            recorded: &|namespace| cluster.fleet_shares().get(scope, namespace),
+            recorded: cluster.fleet_shares.waiting.get(&scope.to_string()),
+            division,
         });
         if !objects.is_empty() {
             self.budgets.insert(scope.clone(), objects);

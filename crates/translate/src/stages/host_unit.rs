@@ -68,7 +68,7 @@ impl View<'_> {
                 delegates: BTreeSet::new(),
                 shares_hosts: rules.settings.tenancy.cross_namespace_paths,
                 has_one_gateway,
-                is_assigned_explicitly: assignment.is_explicit_for(&key.domain),
+                is_assigned_explicitly: assignment.is_explicit(),
             };
             in_scope().for_each(|(_, claims)| grants.delegate(&key.domain, claims));
             let ingress = ownership.as_ref().ok().and_then(|owner| ingresses?.of(&owner.namespace)?.oldest());

@@ -67,14 +67,13 @@ impl Assignment<'_> {
         matches!(self, Assignment::To(entries) if entries.iter().any(|entry| entry.namespace_selector.is_some()))
     }
 
-    /// Returns whether the fleet's owner has named `host` itself, or each namespace that may use it. An entry that gives
+    /// Returns whether the fleet's owner has named the host itself, or each namespace that may use it. An entry that gives
     /// a whole domain to all teams does not say that they may serve its login.
-    pub(crate) fn is_explicit_for(self, host: &Domain) -> bool {
+    pub(crate) fn is_explicit(self) -> bool {
         let Assignment::To(entries) = self else { return false };
         entries.iter().all(|entry| {
-            let names_host = entry.host.is_some() || entry.domain.as_deref() == Some(host.as_str());
             let allows_all = entry.namespaces.as_ref().is_some_and(|names| names.contains("*"));
-            names_host || (entry.namespace_selector.is_none() && !allows_all)
+            entry.host.is_some() || (entry.namespace_selector.is_none() && !allows_all)
         })
     }
 

@@ -28,8 +28,17 @@ pub(crate) struct BudgetContext<'a> {
     /// Returns the cost behind a reference.
     pub(crate) data: &'a dyn Fn(&ObjectId) -> u64,
     pub(crate) owners: &'a OwnerTable,
-    /// Returns the share of a namespace if the cluster state prescribes it. Only the first step asks.
-    pub(crate) recorded: &'a dyn Fn(&str) -> Option<u64>,
+    /// The shares in the cluster state. Only the first step reads them.
+    pub(crate) recorded: Option<&'a Shares>,
+    pub(crate) division: Division,
+}
+
+/// How a fleet is divided among its namespaces.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Division {
+    Decide,
+    /// Exactly as recorded, for the full translation of an engine's state.
+    Replay,
 }
 
 /// The objects of all namespaces in one fleet.
@@ -94,30 +103,30 @@ impl FleetBudget {
         let mut changed: BTreeSet<_> = self.requests.keys().cloned().collect();
         let mut checked = 0;
 
-        // If there is not enough room for all, it is the largest namespaces that lack it.
-        let mut namespaces = Vec::from_iter(self.apply_changes(context));
-        namespaces.sort_by_cached_key(|(name, _)| self.namespaces.get(name).map(|admission| admission.all_objects));
-        for (name, growth) in namespaces {
-            let share = if is_first {
-                // Any object may have been served before a restart.
-                (context.recorded)(&name).unwrap_or_else(|| self.share(&name, u64::MAX))
-            } else {
-                self.share(&name, growth)
+        for (name, growth) in self.apply_changes(context) {
+            let recorded = context.recorded.and_then(|shares| shares.get(&name)).copied().unwrap_or(u64::MAX);
+            let share = match context.division {
+                Division::Replay => recorded,
+                // Any object that was not known to wait may have been served before a restart.
+                Division::Decide if is_first => self.share(&name, u64::MAX).min(recorded),
+                Division::Decide => self.share(&name, growth),
             };
             checked += self.decide(&name, share, context.owners, &mut changed);
         }
 
-        for (name, last_share) in self.waiting.clone() {
-            let share = self.share(&name, 0);
-            if share > last_share && !is_first {
-                checked += self.decide(&name, share, context.owners, &mut changed);
+        if context.division == Division::Decide {
+            for (name, last_share) in self.smallest_first(self.waiting.clone()) {
+                let share = self.share(&name, 0);
+                if share > last_share {
+                    checked += self.decide(&name, share, context.owners, &mut changed);
+                }
             }
         }
         (changed, checked)
     }
 
     /// Returns the namespaces to decide again, each with the bytes by which its served objects have grown.
-    fn apply_changes(&mut self, context: &BudgetContext<'_>) -> BTreeMap<CompactString, u64> {
+    fn apply_changes(&mut self, context: &BudgetContext<'_>) -> Vec<(CompactString, u64)> {
         let mut namespaces = BTreeMap::new();
         if self.budget != *context.budget {
             self.budget = context.budget.clone();
@@ -139,7 +148,14 @@ impl FleetBudget {
             *growth += served.map_or(0, |served| usage.bytes.saturating_sub(served));
             admission.insert(age, usage, context.data);
         }
-        namespaces
+        self.smallest_first(namespaces)
+    }
+
+    /// Sorts namespaces so that, if there is not enough room for all, it is the largest that lack it.
+    fn smallest_first(&self, namespaces: BTreeMap<CompactString, u64>) -> Vec<(CompactString, u64)> {
+        let mut sorted = Vec::from_iter(namespaces);
+        sorted.sort_by_cached_key(|(name, _)| self.namespaces.get(name).map(|admission| admission.all_objects));
+        sorted
     }
 
     /// Returns the part of the budget that only small namespaces may use.

@@ -123,7 +123,7 @@ pub(crate) struct Grants<'a> {
     pub(crate) shares_hosts: bool,
     /// Whether the fleet belongs to one Gateway. Every allowed namespace then counts as the owner.
     pub(crate) has_one_gateway: bool,
-    /// See [`Assignment::is_explicit_for`].
+    /// See [`Assignment::is_explicit`].
     pub(crate) is_assigned_explicitly: bool,
 }
 

@@ -26,6 +26,7 @@ proptest! {
             let delta = engine.apply(step);
             follower.apply(&delta);
             cluster.kept_certificates = engine.cluster().kept_certificates.clone();
+            cluster.fleet_shares = engine.cluster().fleet_shares.clone();
             let whole = translate(&cluster);
             prop_assert_eq!(&whole, &engine.translation(), "the engine's state differs");
             prop_assert_eq!(&whole, &follower, "the applied deltas differ");
@@ -45,6 +46,7 @@ proptest! {
             for change in step.iter() { cluster.apply(change); }
             follower.apply(&engine.apply(step));
             cluster.kept_certificates = engine.cluster().kept_certificates.clone();
+            cluster.fleet_shares = engine.cluster().fleet_shares.clone();
             prop_assert_eq!(&translate(&cluster), &follower, "the applied deltas differ");
         }
         assert_consistent(&follower);

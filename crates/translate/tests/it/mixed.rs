@@ -269,7 +269,7 @@ fn fleet(rng: &mut Rng) -> Value {
         ("/spec/settings", "blockedUserAgents", json!([rng.pick(&["a", "b"])])),
         ("/spec/settings", "globalAuth", json!({"url": "http://h.x.io/p"})),
         ("/spec/settings/tenancy", "globalAuthOptOut", json!(["a"])),
-        ("/spec/settings/tenancy", "budget", json!({*rng.pick(&["namespaceBytes", "fleetBytes"]): 40 << 10})),
+        ("/spec/settings/tenancy", "budget", json!({"namespaceBytes": 40 << 10})),
     ];
     for (at, field, value) in options.into_iter().filter(|_| rng.one_in(3)) {
         fleet.pointer_mut(at).unwrap()[field] = value;

@@ -25,7 +25,7 @@ stories:
       - RoutePolicy/a/login Warning AuthHostShared
 
   a domain for all teams leaves its hosts shared:
-    fleet: {tenancy: {crossNamespacePaths: true, domains: [{domain: x.io, namespaceSelector: {}}]}}
+    fleet: {tenancy: {crossNamespacePaths: true, domains: [{domain: x.io, namespaceSelector: {matchExpressions: [{key: k, operator: DoesNotExist}]}}]}}
     ingresses: *ingresses
     expect:
       actions: *shared

@@ -9,6 +9,7 @@ use crate::objects::{Object, ObjectKind};
 use crate::stages::Unit;
 use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, Usage};
+use crate::tenancy::fleet_budget::Division;
 
 /// A budget that is nearly full.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,19 +53,22 @@ impl Engine {
     }
 
     fn record_usage(&mut self, scope: &BudgetScope) {
-        let budget = self.stages.budgets.get(scope);
-        self.cluster.fleet_shares_mut().set(scope, budget.map(|budget| budget.waiting.clone()));
-
+        let fleet = scope.to_string();
+        self.cluster.fleet_shares.waiting.remove(&fleet);
         self.nearly_full.remove(scope);
-        for (namespace, percent) in budget.into_iter().flat_map(|budget| budget.nearly_full()) {
-            let fleet = scope.proxy_fleet().map_or_else(|namespace| format!("{namespace}/*"), ToString::to_string);
-            let usage = BudgetUsage { fleet, namespace: namespace.map(str::to_owned), percent };
+        let Some(budget) = self.stages.budgets.get(scope) else { return };
+
+        if !budget.waiting.is_empty() {
+            self.cluster.fleet_shares.waiting.insert(fleet.clone(), budget.waiting.clone());
+        }
+        for (namespace, percent) in budget.nearly_full() {
+            let usage = BudgetUsage { fleet: fleet.clone(), namespace: namespace.map(str::to_owned), percent };
             self.nearly_full.entry(scope.clone()).or_default().push(usage);
         }
     }
 
     pub(super) fn budget(&mut self, scope: &BudgetScope) {
-        let (changed, checked) = self.stages.admit(&self.cluster, scope);
+        let (changed, checked) = self.stages.admit(&self.cluster, scope, Division::Decide);
         self.units_run += checked + changed.len();
         self.record_usage(scope);
         for age in changed {

@@ -1,5 +1,7 @@
 //! A Gateway or ListenerSet has a cost, and is not served if that exceeds a budget (ADR 0016).
 
+use std::sync::Arc;
+
 use super::Parent;
 use crate::gateway::ca_bundle::CaSource;
 use crate::gateway::problem::Problem;
@@ -47,7 +49,11 @@ impl Parent {
         self.refusal = Some(Problem::new(reasons::BUDGET_EXCEEDED, "spec", refusal.message(self.id())));
         let Kept::Hosts(kept) = &refusal.kept else { return };
         for index in 0..self.listeners.len() {
-            self.listeners[index].validation = None;
+            // Joining several CA bundles takes memory for each listener.
+            if let Some((validation, _)) = &mut self.listeners[index].validation {
+                let first = validation.ca_certificate_refs.iter().take(1).cloned().collect();
+                Arc::make_mut(validation).ca_certificate_refs = first;
+            }
             // Without a port, a listener claims nothing.
             if self.host_use(index).is_none_or(|host| !kept.contains(&host)) {
                 self.listeners[index].container_port = None;

@@ -120,28 +120,33 @@ pub(crate) fn estimate_work(cluster: &ClusterState, route: &GatewayObject) -> u6
 fn of_rule(rule: &RuleSpec<'_>) -> u64 {
     let backends: u64 = rule.backends.iter().map(|backend| BACKEND + cost::json(&backend.filters)).sum();
     let action = cost::PATH + cost::json(&rule.filters) + backends;
-    let matches = rule.matches.iter().map(|one| of_match(*one, |regex| cost::regex(Anchoring::Path, regex)));
+    let matches = rule.matches.iter().map(|one| of_match(*one, cost::regex));
     action * rule.matches.len().max(1) as u64 + matches.sum::<u64>()
 }
 
 /// Like [`of_rule`], without actions and compiled regexes.
 fn of_refused_rule(rule: &RuleSpec<'_>) -> u64 {
-    let matches = rule.matches.iter().map(|one| of_match(*one, |regex| cost::text(regex.len())));
+    let matches = rule.matches.iter().map(|one| of_match(*one, |_, regex| cost::text(regex.len())));
     cost::PATH * rule.matches.len().max(1) as u64 + matches.sum::<u64>()
 }
 
-fn of_match(spec: MatchSpec<'_>, of_regex: fn(&str) -> u64) -> u64 {
-    let of_text = |kind: Option<&str>, text: Option<&str>| match (kind, text) {
-        (Some("RegularExpression"), Some(pattern)) => of_regex(pattern),
+fn of_match(spec: MatchSpec<'_>, of_regex: fn(Anchoring, &str) -> u64) -> u64 {
+    let of_text = |anchoring, kind: Option<&str>, text: Option<&str>| match (kind, text) {
+        (Some("RegularExpression"), Some(pattern)) => of_regex(anchoring, pattern),
         _ => cost::text(text.map_or(0, str::len)),
     };
     let of_values = |values: &[ValueMatch]| {
-        let of_value = |one: &ValueMatch| cost::text(one.name.len()) + of_text(one.kind.as_deref(), Some(&one.value));
+        let of_value = |one: &ValueMatch| {
+            cost::text(one.name.len()) + of_text(Anchoring::Value, one.kind.as_deref(), Some(&one.value))
+        };
         values.iter().map(of_value).sum::<u64>()
     };
     match spec {
         MatchSpec::Http(spec) => {
-            let path = spec.path.as_ref().map_or(0, |path| of_text(path.kind.as_deref(), path.value.as_deref()));
+            let path = spec
+                .path
+                .as_ref()
+                .map_or(0, |path| of_text(Anchoring::Path, path.kind.as_deref(), path.value.as_deref()));
             path + of_values(&spec.headers) + of_values(&spec.query_params)
         }
         MatchSpec::Grpc(spec) => {
@@ -149,8 +154,11 @@ fn of_match(spec: MatchSpec<'_>, of_regex: fn(&str) -> u64) -> u64 {
                 let kind = method.kind.as_deref();
                 let has_service = method.service.as_ref().is_some_and(|service| !service.is_empty());
                 match (kind.unwrap_or("Exact"), &method.method) {
-                    ("Exact", Some(name)) if !has_service => of_regex(&method_of_any_service(name)),
-                    _ => of_text(kind, method.service.as_deref()) + of_text(kind, method.method.as_deref()),
+                    ("Exact", Some(name)) if !has_service => of_regex(Anchoring::Path, &method_of_any_service(name)),
+                    _ => {
+                        of_text(Anchoring::Path, kind, method.service.as_deref())
+                            + of_text(Anchoring::Path, kind, method.method.as_deref())
+                    }
                 }
             });
             method + of_values(&spec.headers)

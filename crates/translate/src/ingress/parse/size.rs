@@ -108,8 +108,14 @@ impl Parsed {
     /// Reduces the Ingress to one path on each host, which stands for all routes of its namespace there.
     pub(crate) fn keep_one_path(&mut self) {
         self.closes_namespace = true;
-        self.acme = None;
-        self.tls = Vec::new();
+
+        // The routes of other namespaces need the certificates of the remaining hosts, and their redirects to HTTPS.
+        self.tls.sort_by_key(|entry| entry.hosts.is_empty());
+        self.tls.truncate(self.domains.keys().count());
+        if let Some(acme) = &mut self.acme {
+            acme.secrets.retain(|name, _| self.domains.contains(name));
+        }
+
         for (_, claim) in self.domains.iter_mut() {
             // The modes of the host depend on a regex, or for passthrough on `/`.
             let regex = claim.routes.iter().find(|route| route.expression.is_some());

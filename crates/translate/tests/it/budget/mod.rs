@@ -362,6 +362,18 @@ fn after_a_restart_old_objects_that_have_grown_displace_no_smaller_namespace() {
 }
 
 #[test]
+fn with_the_stored_shares_a_restart_admits_no_waiting_object_in_place_of_a_served_one() {
+    let mut engine =
+        start((0..10).map(|number| put(costly("large", number))).chain([fleet(&json!({"fleetBytes": 8 << 20}))]));
+    engine.apply((0..24).map(|number| put(costly(&format!("n{}", number % 3), number))).collect());
+
+    let mut restarted = Engine::new(Settings::local(80, 443));
+    restarted.restore_fleet_shares(engine.cluster().fleet_shares.waiting.clone());
+    restarted.apply(engine.cluster().iter().cloned().map(Change::Put).collect());
+    assert_eq!(refused(&restarted), refused(&engine));
+}
+
+#[test]
 fn budgets_are_reported_from_eighty_percent() {
     let mut engine = start([fleet(&json!({"namespaceBytes": 100 * KIB, "fleetBytes": 200 * KIB}))]);
     let mut reported = |namespace, paths| {

@@ -49,7 +49,7 @@ fn the_controller_compiles_no_regex_and_a_proxy_gets_none_of_a_refused_object() 
     for subject in [
         costly("a", 2),
         canary,
-        annotated(json!({"auth-tls-secret": "o0", "auth-tls-match-cn": REGEX})),
+        annotated(json!({"auth-tls-secret": "o0", "auth-tls-match-cn": format!("CN={REGEX}")})),
         route("a", 2, "h.g.io", &json!([{"path": {"type": "RegularExpression", "value": REGEX}}])),
         route("a", 2, "h.g.io", &json!([{"headers": value}])),
         route("a", 2, "h.g.io", &json!([{"queryParams": value}])),

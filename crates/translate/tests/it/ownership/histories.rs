@@ -141,8 +141,8 @@ fn translation_agrees_with_the_model() {
                 engine.apply(changes);
             }
             let context = format!("seed {seed}, step {now}: {domains:?} {table:?}\n{objects:#?}");
-            // How a full fleet is divided is only recorded after the step.
-            assert!(budget.get("fleetBytes").is_some() || translate(&input) == engine.translation(), "{context}");
+            input.fleet_shares = engine.cluster().fleet_shares.clone();
+            assert!(translate(&input) == engine.translation(), "{context}");
             assert!(translate(engine.cluster()) == engine.translation(), "{context}");
 
             owners = model::step(&mut table, &owners, &objects, &domains);

@@ -105,7 +105,7 @@ pub(crate) fn change() -> impl Strategy<Value = Change> {
         .prop_map(|(object, gone)| if gone { Change::Delete(object.reference()) } else { Change::Put(object) })
 }
 
-/// Returns a refused Ingress that is older than all others and claims nothing. It uses up the allowance of its
+/// Returns a refused canary that is older than all others and claims nothing. It uses up the allowance of its
 /// namespace, so that later refused objects cannot keep their paths.
 pub(crate) fn ballast(namespace: &str) -> Value {
     let secrets = Vec::from_iter((0..1_024).map(|number| json!({"secretName": format!("b{number}")})));
@@ -114,8 +114,9 @@ pub(crate) fn ballast(namespace: &str) -> Value {
         namespace,
         "ballast",
         0,
-        json!({"ingressClassName": "nginx", "tls": secrets}),
+        json!({"ingressClassName": "nginx", "tls": secrets, "defaultBackend": {"service": {"name": "s", "port": {"number": 80}}}}),
     );
+    ingress["metadata"]["annotations"] = super::prefixed(&json!({"canary": true}));
     ingress["apiVersion"] = json!("networking.k8s.io/v1");
     ingress["metadata"]["creationTimestamp"] = json!("2020-01-01T00:00:00Z");
     ingress
