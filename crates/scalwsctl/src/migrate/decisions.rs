@@ -160,14 +160,24 @@ fn service_of(inventory: &Inventory, own_hosts: &BTreeSet<&str>, url: &str) -> O
 /// `auth-url` needs no change, because its Service is listed in `subrequestTargets`.
 fn qualify_global_auth(inventory: &Inventory, own_hosts: &BTreeSet<&str>, plan: &mut Plan) {
     let Some(Value::String(url)) = plan.values.pointer_mut("/fleet/settings/globalAuth/url") else { return };
-    let Some(service) = service_of(inventory, own_hosts, url) else { return };
-
-    let short = format!("{}.{}", service.name, service.namespace);
-    if translate::annotations::url_host(url).as_ref() == Some(&short)
-        && let Some(start) = url.to_ascii_lowercase().find(&short)
-    {
-        url.insert_str(start + short.len(), ".svc");
+    if let Some((_, qualified)) = qualify(inventory, own_hosts, url) {
+        *url = qualified;
     }
+}
+
+/// If a URL names a Service as `NAME.NAMESPACE`, returns that Service and the URL with `.svc`.
+pub(super) fn qualify(
+    inventory: &Inventory,
+    own_hosts: &BTreeSet<&str>,
+    url: &str,
+) -> Option<(NamespacedName, String)> {
+    let service = service_of(inventory, own_hosts, url)?;
+    let short = format!("{}.{}", service.name, service.namespace);
+    if translate::annotations::url_host(url)? != short {
+        return None;
+    }
+    let (start, rest) = url.split_at(url.to_ascii_lowercase().find(&short)? + short.len());
+    Some((service, format!("{start}.svc{rest}")))
 }
 
 /// Exempts the namespaces whose Ingresses switch the global authentication off or replace it, such as its login page.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use translate::annotations::{Treatment, entry};
 use translate::{ObjectId, ObjectKind};
 
+use super::decisions::qualify;
 use super::ingress::NginxIngress;
 use super::inventory::Inventory;
 use super::keys::parse_bool;
@@ -15,24 +16,25 @@ use super::report::Compatibility::{NeedsDecision, NotChecked, Same};
 use super::report::Remark;
 
 const PASSTHROUGH: &str = "ssl-passthrough";
+const MIRROR: &str = "mirror-target";
 const REGEX_NEIGHBOR: &str = "regex-neighbor";
 
 /// A change to one annotation.
-struct Repair {
+struct Repair<'a> {
     about: &'static str,
     problem: &'static str,
     annotation: &'static str,
     /// `kubectl apply` does not always remove an annotation, so one is switched off instead.
-    value: &'static str,
+    value: &'a str,
 }
 
-const INACTIVE_PASSTHROUGH: Repair = Repair {
+const INACTIVE_PASSTHROUGH: Repair<'static> = Repair {
     about: PASSTHROUGH,
     problem: "it had no effect without --enable-ssl-passthrough, and here it needs no flag",
     annotation: PASSTHROUGH,
     value: "false",
 };
-const IMPLIED_REGEX: Repair = Repair {
+const IMPLIED_REGEX: Repair<'static> = Repair {
     about: REGEX_NEIGHBOR,
     problem: "a path is a regular expression only because another Ingress puts the host into regex mode",
     annotation: "use-regex",
@@ -45,6 +47,7 @@ pub(super) fn add(inventory: &Inventory, nginx: &Nginx, writes: bool, plan: &mut
     let mains = || all.iter().filter(|ingress| !ingress.uses("canary"));
     let regex_hosts: BTreeSet<&str> =
         mains().flat_map(|one| one.locations().filter(|at| one.is_regex(at.path)).map(|at| at.host)).collect();
+    let own_hosts: BTreeSet<&str> = all.iter().flat_map(NginxIngress::hosts).collect();
     let snippets_were_off =
         nginx.key(inventory, "allow-snippet-annotations").as_deref().and_then(parse_bool) == Some(false);
     for ingress in mains() {
@@ -67,9 +70,18 @@ pub(super) fn add(inventory: &Inventory, nginx: &Nginx, writes: bool, plan: &mut
                 );
             }
         }
+        let mirror = qualify(inventory, &own_hosts, ingress.value(MIRROR));
+        if let Some((service, url)) = &mirror
+            && service.namespace != key.namespace
+        {
+            let problem = "without .svc, the Service of another namespace would be looked up in public DNS";
+            repairs.push(Repair { about: MIRROR, problem, annotation: MIRROR, value: url });
+        }
         for Repair { about, problem, annotation, value } in repairs {
             let result = if writes { Same } else { NeedsDecision };
-            plan.remark(key, Remark::new(result, about, format!("{problem}; --write sets {annotation} to {value}")));
+            // The query of a URL may have credentials.
+            let shown = value.split('?').next().unwrap_or(value);
+            plan.remark(key, Remark::new(result, about, format!("{problem}; --write sets {annotation} to {shown}")));
             let original = inventory.get(&ObjectId::new(ObjectKind::Ingress, key.clone()));
             if writes && let Some(original) = original {
                 let manifest = plan.ingresses.entry(key.clone()).or_insert_with(|| original.clone());

@@ -369,6 +369,17 @@ fn only_the_short_name_of_a_global_authentication_service_gets_svc() {
 }
 
 #[test]
+fn a_mirror_in_another_namespace_gets_svc() {
+    for (url, is_changed) in
+        [("http://copy.b$request_uri", true), ("http://copy.a/", false), ("https://copy.dev/", false)]
+    {
+        let output = Installation::of(&[ingress("a/web", "h.test/", &[("mirror-target", url)])]).write();
+        let mut remarks = output.report.objects.iter().flat_map(|object| &object.remarks);
+        assert_eq!(remarks.any(|remark| remark.message.contains("sets mirror-target to")), is_changed, "{url}");
+    }
+}
+
+#[test]
 fn global_authentication_is_kept_with_its_exemptions() {
     let url = "http://sso.sso.svc.cluster.local/oauth2/auth?allowed_emails=ann@example.org";
     let mut installation = Installation::new().with("global-auth-url", url);
