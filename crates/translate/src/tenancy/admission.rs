@@ -112,13 +112,15 @@ pub(crate) struct Admission {
     /// All newer objects, with their last result.
     newer: BTreeMap<Age, (Usage, Option<Refusal>)>,
     /// The cost of all objects, served or not.
-    pub(crate) all_objects: u64,
+    all_objects: u64,
     /// The cost of all their data.
     all_data: u64,
     /// The cost of the objects that the last [`Admission::decide`] admitted.
     pub(crate) served_objects: u64,
     /// The same with their data.
     pub(crate) served: u64,
+    /// How far `served_objects` has fallen since objects began to wait for room in the fleet.
+    pub(crate) displaced: u64,
 }
 
 impl Admission {
@@ -185,6 +187,11 @@ impl Admission {
         old != bytes
     }
 
+    /// Returns the cost of all objects and their data, served or not.
+    pub(crate) fn demand(&self) -> u64 {
+        self.all_objects + self.all_data
+    }
+
     /// Returns what all objects or all their data ask of a budget, whichever is more, in percent.
     pub(crate) fn percent_of(&self, budget: u64) -> u64 {
         (100 * self.all_objects / budget.max(1)).max(100 * self.all_data / data_limit(budget).max(1))
@@ -218,6 +225,7 @@ impl Admission {
             }
             excesses.push(excess);
         }
+        let peak = self.served_objects + self.displaced;
         self.served_objects = self.totals.objects;
         self.served = self.totals.objects + self.totals.data;
 
@@ -228,6 +236,7 @@ impl Admission {
                 changed.insert(age.clone());
             }
         }
+        self.displaced = if self.waits_for_fleet() { peak.saturating_sub(self.served_objects) } else { 0 };
 
         // `totals` must again hold only the objects before the first refused one.
         while let Some(first) = self.newer.first_entry().filter(|first| first.get().1.is_none()) {

@@ -154,7 +154,7 @@ impl FleetBudget {
     /// Sorts namespaces so that, if there is not enough room for all, it is the largest that lack it.
     fn smallest_first(&self, namespaces: BTreeMap<CompactString, u64>) -> Vec<(CompactString, u64)> {
         let mut sorted = Vec::from_iter(namespaces);
-        sorted.sort_by_cached_key(|(name, _)| self.namespaces.get(name).map(|admission| admission.all_objects));
+        sorted.sort_by_cached_key(|(name, _)| self.namespaces.get(name).map(Admission::demand));
         sorted
     }
 
@@ -177,8 +177,10 @@ impl FleetBudget {
         let left_for_small = total.saturating_sub(self.large).max(self.reserve()).saturating_sub(self.small);
         let while_small = left_for_small.min((SMALL_BYTES - 1).saturating_sub(admission.served));
 
-        // An edit must not close what is served only because others have filled the fleet.
-        let for_growth = total.saturating_add(total / 2).saturating_sub(self.used()).min(growth);
+        // An edit must not close what is served only because others have filled the fleet. If it still does,
+        // reverting it must help.
+        let growth = growth.saturating_add(admission.displaced);
+        let for_growth = total.saturating_add(total / 2).saturating_sub(self.taken()).min(growth);
 
         admission.served_objects.saturating_add(free.max(while_small).max(for_growth))
     }

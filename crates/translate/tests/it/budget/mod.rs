@@ -297,6 +297,25 @@ fn an_old_object_that_grows_in_a_full_fleet_displaces_no_other_namespace() {
 }
 
 #[test]
+fn reverting_an_edit_restores_what_it_displaced_in_an_overfull_fleet() {
+    let mut engine = full_fleet();
+    engine.apply(vec![put(ingress("b", "one", 3, 17))]);
+    for (paths, displaced) in [(5, "a/two"), (30, "a/one")] {
+        engine.apply(vec![put(ingress("a", "one", 1, paths))]);
+        assert_eq!(refused(&engine), [displaced]);
+        engine.apply(vec![put(ingress("a", "one", 1, 1))]);
+        assert_eq!(refused(&engine), [""; 0]);
+    }
+}
+
+#[test]
+fn after_a_restart_data_that_has_grown_displaces_no_smaller_namespace() {
+    let hostile = ["a", "b"].map(|name| [put(ingress(name, "i", 0, 1)), service(name, "i"), slice(name, "i", 250)]);
+    let honest = [put(ingress("shop", "i", 1, 10)), fleet(&json!({"fleetBytes": 32 * KIB}))];
+    assert_eq!(refused(&start(hostile.into_iter().flatten().chain(honest))), ["b/i"]);
+}
+
+#[test]
 fn no_change_in_one_namespace_refuses_a_served_object_of_another() {
     for seed in 0..testkit::scaled(4, 200) {
         let mut rng = Rng::new(seed as u64);
