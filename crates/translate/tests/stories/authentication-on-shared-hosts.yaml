@@ -67,3 +67,16 @@ stories:
         "**.x.io:80 id.x.io prefix /": {sharedHost: true}
         "**.x.io:80 assigned.x.io prefix /": {sharedHost: null}
       findings: [RoutePolicy/b/open Warning AuthHostShared]
+
+  a wildcard is shared if ListenerSets of other namespaces can take the names below it:
+    gatewayApi:
+      Gateway/a/g:
+        gatewayClassName: scalws
+        allowedListeners: *all
+        listeners: [{name: l, port: 80, protocol: HTTP, hostname: "*.x.io"}]
+      HTTPRoute/a/wildcard: {parentRefs: [{name: g}], rules: *web}
+      HTTPRoute/a/named: {parentRefs: [{name: g}], hostnames: [id.x.io], rules: *web}
+    expect:
+      actions:
+        "**.x.io:80 prefix /": {sharedHost: true}
+        "**.x.io:80 id.x.io prefix /": {sharedHost: null}

@@ -74,9 +74,14 @@ impl Parent {
         ObjectId::new(ObjectKind::Gateway, self.gateway.clone())
     }
 
+    /// Returns whether this is a Gateway that admits ListenerSets of other namespaces.
+    pub(crate) fn admits_other_sets(&self) -> bool {
+        self.listener_sets.has_others()
+    }
+
     /// Returns whether a Gateway's own fleet admits ListenerSets of other namespaces, which can take any host.
     pub(crate) fn shares_own_fleet(&self) -> bool {
-        let has_other_sets = self.listener_sets.has_others() || self.id().key().namespace != self.gateway.namespace;
+        let has_other_sets = self.admits_other_sets() || self.id().key().namespace != self.gateway.namespace;
         has_other_sets && self.fleet.as_ref().is_some_and(FleetName::is_of_gateway)
     }
 

@@ -68,6 +68,8 @@ struct Site {
     mode: ListenerMode,
     /// See [`RouteGroup::is_listener_open`].
     is_open: bool,
+    /// Whether ListenerSets of other namespaces may take the names that only a wildcard serves.
+    admits_sets: bool,
     /// The hostname of the listener.
     host: Domain,
     /// The intersections with the hostnames of the route, each with the precedence of the route's own hostname.
@@ -84,7 +86,7 @@ impl Route {
     pub(crate) fn entries(&self) -> Vec<PortEntry> {
         let mut entries = Vec::new();
         for Attachment { fleet, claim, sites, .. } in &self.attachments {
-            for Site { listener, port, mode, is_open, host, hostnames, .. } in sites.iter().flatten() {
+            for Site { listener, port, mode, is_open, admits_sets, host, hostnames, .. } in sites.iter().flatten() {
                 let Some((fleet, port)) = fleet.as_ref().zip(*port) else { continue };
                 for (domain, precedence) in hostnames {
                     let group = RouteGroup {
@@ -92,7 +94,7 @@ impl Route {
                         host: host.clone(),
                         namespace: self.id.key().namespace.clone(),
                         names_host: *precedence == self::precedence(domain),
-                        is_listener_open: *is_open,
+                        is_listener_open: *is_open || (*admits_sets && domain.is_wildcard()),
                         is_stream: mode.is_stream(),
                     };
                     entries.push(PortEntry {
@@ -252,7 +254,9 @@ fn sites(
         let name = listener.name.as_str().into();
         let port = listener.container_port;
         let is_open = listener.namespaces.has_others() || parent.shares_own_fleet();
-        Some(Site { listener: parent.listener_id(*index), name, port, mode: listener.mode?, is_open, host, hostnames })
+        let admits_sets = parent.admits_other_sets();
+        let mode = listener.mode?;
+        Some(Site { listener: parent.listener_id(*index), name, port, mode, is_open, admits_sets, host, hostnames })
     });
     Some(sites.collect::<Box<[_]>>()).filter(|sites| !sites.is_empty()).ok_or_else(|| {
         let message =
