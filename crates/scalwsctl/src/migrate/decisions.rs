@@ -252,7 +252,8 @@ fn shared_hosts(report: &Report) -> Option<Decision> {
     let affects = Vec::from_iter(objects.map(|object| object.reference.clone()));
     affects.first()?;
     let question = "ingress-nginx merged the paths of a host from all namespaces. Here a host belongs to the namespace \
-                    of its oldest Ingress, and the others are not served. May every namespace add paths to any host?";
+                    of its oldest Ingress, and the others are not served. If hosts are shared, an auth-url on one of \
+                    them fails until tenancy.domains assigns it. May every namespace add paths to any host?";
     let options = [
         (&*format!("Yes: {IN_VALUES}"), setting("tenancy.crossNamespacePaths", "true")),
         ("No: move the Ingresses of each host to one namespace", String::new()),

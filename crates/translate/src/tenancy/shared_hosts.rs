@@ -34,11 +34,11 @@ impl SharedHosts {
 
 /// Returns the warning for an authentication or key URL on a shared host.
 pub(crate) fn finding(field: &str, HostKey { fleet, domain }: &HostKey) -> Finding {
+    let host = domain.as_written();
     let message = format!(
-        "other namespaces may add routes to {} in fleet {fleet}, so it denies requests for authentication and keys, \
-         and the requests that depend on them fail; use the name of a Service, or ask the fleet owner to assign the \
-         host in spec.settings.tenancy.domains",
-        domain.as_written()
+        "requests fail if this URL leads to fleet {fleet}, where crossNamespacePaths or a listener lets other \
+         namespaces add routes to {host}; use the name of a Service, or ask the fleet owner to add {{host: {host}, \
+         namespaces: [...]}} to spec.settings.tenancy.domains"
     );
     Finding::warning(reasons::AUTH_HOST_SHARED, field, message)
 }

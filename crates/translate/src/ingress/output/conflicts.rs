@@ -158,7 +158,8 @@ impl Builder<'_> {
         };
         for (above, reservation) in reservations.above(&path).filter(|(_, other)| comes_first(&other.claimant)) {
             let why = format!(
-                "is below {:?} of Ingress {}, which has access control or is rejected; use another path",
+                "is below {:?} of Ingress {}, which has access control or is rejected; use another path, or move \
+                 this one to that namespace",
                 shorten(above),
                 reservation.claimant.source
             );

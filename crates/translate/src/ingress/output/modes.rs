@@ -54,8 +54,10 @@ impl Builder<'_> {
     /// Returns why the Ingress is not served on a host.
     pub(super) fn disabled(&mut self, site: ServedHost<'_>) -> Option<Disabled> {
         if let Some(Rejection { annotation, why }) = self.rejections().next() {
-            let message = if annotation.is_empty() { why.clone() } else { format!("{annotation}: {why}") };
-            return Some(Disabled { code: "AnnotationRefused".to_owned(), message });
+            if annotation.is_empty() {
+                return Some(Disabled { code: reasons::REJECTED.to_owned(), message: why.clone() });
+            }
+            return Some(Disabled { code: "AnnotationRefused".to_owned(), message: format!("{annotation}: {why}") });
         }
         let why =
             self.closure(site).or_else(|| self.passthrough_conflict(site)).or_else(|| self.client_auth_conflict(site));
