@@ -259,7 +259,7 @@ fn a_translation_without_an_engine_refuses_what_a_starting_controller_does() {
         cluster.apply(change);
     }
     let engine = start(changes);
-    assert_eq!(refused(&engine), ["a/i6", "a/i7", "a/i8"]);
+    assert_eq!(refused(&engine), ["a/i5", "a/i6", "a/i7", "a/i8"]);
     assert_eq!(translate(&cluster), engine.translation());
 }
 
