@@ -1722,6 +1722,18 @@ spec:
       for: 1m
       labels:
         severity: warning
+    - alert: ScalwsBudgetNearlyFull
+      annotations:
+        description: Objects beyond it return 503. Run `scalwsctl check`.
+        runbook_url: docs/reference/alerts.md#scalwsbudgetnearlyfull
+        summary: '{{ with $labels.object_namespace }}Namespace {{ . }} in fleet{{ else
+          }}Fleet{{ end }} {{ $labels.fleet }} is at {{ $value | humanizePercentage }}
+          of its budget.'
+      expr: max by (fleet, object_namespace) (scalws_controller_budget_used_ratio) >=
+        0.8
+      for: 5m
+      labels:
+        severity: warning
     - alert: ScalwsWatchFailing
       annotations:
         description: It does not see their changes. Run `scalwsctl check`.
