@@ -116,11 +116,11 @@ pub(crate) struct Admission {
     /// The cost of all their data.
     all_data: u64,
     /// The cost of the objects that the last [`Admission::decide`] admitted.
-    pub(crate) served_objects: u64,
+    ///
+    /// It does not fall while objects wait for the fleet, so that reverting an edit restores those that it displaced.
+    pub(crate) room_for_objects: u64,
     /// The same with their data.
-    pub(crate) served: u64,
-    /// How far `served_objects` has fallen since objects began to wait for room in the fleet.
-    pub(crate) displaced: u64,
+    pub(crate) room: u64,
 }
 
 impl Admission {
@@ -225,9 +225,6 @@ impl Admission {
             }
             excesses.push(excess);
         }
-        let peak = self.served_objects + self.displaced;
-        self.served_objects = self.totals.objects;
-        self.served = self.totals.objects + self.totals.data;
 
         let refusals = self.refusals(&excesses, limits.budget, owners);
         for ((age, (_, result)), refusal) in self.newer.iter_mut().zip(refusals) {
@@ -236,7 +233,10 @@ impl Admission {
                 changed.insert(age.clone());
             }
         }
-        self.displaced = if self.waits_for_fleet() { peak.saturating_sub(self.served_objects) } else { 0 };
+
+        let kept = if self.waits_for_fleet() { self.room_for_objects } else { 0 };
+        self.room_for_objects = self.totals.objects.max(kept);
+        self.room = self.room_for_objects + self.totals.data;
 
         // `totals` must again hold only the objects before the first refused one.
         while let Some(first) = self.newer.first_entry().filter(|first| first.get().1.is_none()) {

@@ -175,23 +175,21 @@ impl FleetBudget {
         let free = total.saturating_sub(self.taken());
 
         let left_for_small = total.saturating_sub(self.large).max(self.reserve()).saturating_sub(self.small);
-        let while_small = left_for_small.min((SMALL_BYTES - 1).saturating_sub(admission.served));
+        let while_small = left_for_small.min((SMALL_BYTES - 1).saturating_sub(admission.room));
 
-        // An edit must not close what is served only because others have filled the fleet. If it still does,
-        // reverting it must help.
-        let growth = growth.saturating_add(admission.displaced);
+        // An edit must not close what is served only because others have filled the fleet.
         let for_growth = total.saturating_add(total / 2).saturating_sub(self.taken()).min(growth);
 
-        admission.served_objects.saturating_add(free.max(while_small).max(for_growth))
+        admission.room_for_objects.saturating_add(free.max(while_small).max(for_growth))
     }
 
     /// Admits the objects of a namespace, and updates the totals. Returns the number of checks.
     fn decide(&mut self, name: &CompactString, share: u64, owners: &OwnerTable, changed: &mut BTreeSet<Age>) -> usize {
         let mut admission = self.namespaces.remove(name).unwrap_or_default();
         let limits = Limits { budget: self.budget.of(name), share, fleet: self.budget.fleet_bytes };
-        *self.total_for(admission.served) -= admission.served;
+        *self.total_for(admission.room) -= admission.room;
         let checked = admission.decide(limits, owners, changed);
-        *self.total_for(admission.served) += admission.served;
+        *self.total_for(admission.room) += admission.room;
 
         self.waiting.remove(name);
         if admission.waits_for_fleet() {

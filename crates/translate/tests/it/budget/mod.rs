@@ -300,6 +300,8 @@ fn an_old_object_that_grows_in_a_full_fleet_displaces_no_other_namespace() {
 fn reverting_an_edit_restores_what_it_displaced_in_an_overfull_fleet() {
     let mut engine = full_fleet();
     engine.apply(vec![put(ingress("b", "one", 3, 17))]);
+    // The endpoints of another namespace take the fleet beyond any room for growth.
+    engine.apply(vec![service("b", "one"), slice("b", "one", 50)]);
     for (paths, displaced) in [(5, "a/two"), (30, "a/one")] {
         engine.apply(vec![put(ingress("a", "one", 1, paths))]);
         assert_eq!(refused(&engine), [displaced]);
