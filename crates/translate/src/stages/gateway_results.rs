@@ -18,7 +18,7 @@ use crate::gateway::route::Route;
 use crate::gateway::route::output::RouteOutput;
 use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId};
-use crate::tenancy::port_claims::{Claim, PortClaimIndex};
+use crate::tenancy::port_claims::{Claim, PortClaimIndex, Section};
 
 /// The listeners that ask for a port, oldest first.
 type PortRequests = SmallMap<(Claim, usize), PortRequest>;
@@ -41,7 +41,7 @@ pub(crate) struct GatewayStages {
     pub(crate) served_routes: Table<HostKey, SmallSet<(ListenerName, CompactString)>>,
     pub(crate) hosts: Table<HostKey, ListenerHosts>,
     /// The number of accepted routes, by parent and listener.
-    pub(crate) attached_routes: Table<ObjectId, SmallMap<usize, u32>>,
+    pub(crate) attached_routes: Table<ObjectId, SmallMap<Section, u32>>,
     /// The accepted ListenerSets of each Gateway.
     pub(crate) attached_sets: Table<ObjectId, BTreeSet<ObjectId>>,
     /// The number of routes through which each policy affects a Gateway.
@@ -91,7 +91,7 @@ impl GatewayStages {
 
     /// Adds or removes a route in the counts of its listeners and policies.
     pub(crate) fn count_route(&mut self, output: &RouteOutput, add: bool) {
-        output.attached.keys().for_each(|(parent, index)| self.attached_routes.count(parent, index, add));
+        output.attached.keys().for_each(|(parent, section)| self.attached_routes.count(parent, section, add));
         output.ancestors.iter().for_each(|(policy, gateway)| self.ancestors.count(policy, gateway, add));
     }
 }

@@ -27,6 +27,7 @@ use crate::objects::{
 };
 use crate::references::route_policy::TargetPolicies;
 use crate::route_policy::{self, NamespacePolicies, TargetView};
+use crate::tenancy::port_claims::Section;
 use crate::tenancy::port_owner::PortOwner;
 use crate::tenancy::shared_hosts;
 
@@ -191,9 +192,9 @@ impl OwnerView for View<'_> {
 }
 
 impl AttachedView for View<'_> {
-    fn attached_routes(&self, parent: &ObjectId, listener: usize) -> u32 {
+    fn attached_routes(&self, parent: &ObjectId, listener: &Section) -> u32 {
         self.reads(|| Key::Attached(parent.clone()));
-        self.stages.gateway.attached_routes.get(parent).and_then(|counts| counts.get(&listener)).map_or(0, |n| *n)
+        self.stages.gateway.attached_routes.get(parent).and_then(|counts| counts.get(listener)).map_or(0, |n| *n)
     }
 
     fn requested_ports(&self, fleet: &FleetName) -> Vec<Port> {

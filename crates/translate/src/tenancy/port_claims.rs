@@ -58,10 +58,17 @@ impl Claim {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ListenerId {
     pub(crate) parent: ObjectId,
-    /// The position in `spec.listeners`.
-    pub(crate) index: usize,
+    pub(crate) section: Section,
     /// The parent itself, or the Gateway that it attaches to.
     pub(crate) gateway: NamespacedName,
+}
+
+/// Identifies a listener within its object. Its position would make every route depend on the other listeners.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Section {
+    pub(crate) name: CompactString,
+    /// The number of earlier listeners with this name. An API server rejects those, but a manifest file can have them.
+    pub(crate) duplicate: usize,
 }
 
 impl ListenerId {

@@ -315,3 +315,23 @@ fn a_route_or_listener_set_costs_the_same_on_a_large_gateway_and_sends_one_resou
         assert!(many.iter().all(|(resources, _)| *resources == 1), "{many:?}");
     }
 }
+
+#[test]
+fn an_unrelated_listener_costs_the_same_at_any_position() {
+    let of = |kind, name: &str, spec| put(gateway_api::manifest(kind, "demo", name, 0, spec));
+    let gateway = |names: &[&str]| {
+        let listener = |name| json!({"name": name, "port": 80, "protocol": "HTTP", "hostname": format!("*.{name}.io")});
+        let listeners: Vec<_> = names.iter().map(listener).collect();
+        of("Gateway", "g", json!({"gatewayClassName": "scalws", "listeners": listeners}))
+    };
+    let route = |i| {
+        let spec = json!({"parentRefs": [{"name": "g"}], "hostnames": [format!("r{i}.used.io")]});
+        of("HTTPRoute", &format!("r{i}"), spec)
+    };
+    let costs = |names: &[&str]| {
+        let mut engine = Engine::new(Settings::local(80, 443));
+        engine.apply((0..50).map(route).chain([gateway(&["used"])]).collect());
+        [names, &["used"]].map(|names| (resources(&engine.apply(vec![gateway(names)])), engine.units_run()))
+    };
+    assert_eq!(costs(&["other", "used"]), costs(&["used", "other"]));
+}

@@ -132,7 +132,7 @@ stories:
         parentRef: {name: g}
         listeners: [{name: tcp, port: 9000, protocol: TCP}, {name: http, port: 9000, protocol: HTTP, hostname: s.x.io}, {name: udp, port: 9001, protocol: UDP}]
     expect:
-      hosts: {"g.x.io:9000": {owner: a}, "s.x.io:9000": {owner: a}, "*:9001": {owner: a}, "*:9001/UDP": {owner: a}, "h.x.io:443": {owner: a}}
+      hosts: {"g.x.io:9000": {owner: a}, "s.x.io:9000": {owner: a}, "*:9001": {owner: a}, "*:9001/UDP": {owner: a}, "h.x.io:443": {owner: a, certificates: []}}
       findings:
         - "Gateway/a/g Warning ListenerInvalid: spec.listeners[1].protocol ... another listener has port 9001"
         - "Gateway/a/g Warning ListenerInvalid: spec.listeners[2].protocol ... another listener has port 9001"

@@ -41,7 +41,11 @@ impl Parent {
 
     /// No listener can stand for another, because each has its own routes.
     fn host_use(&self, index: usize) -> Option<HostUse> {
-        Some(HostUse::new(self.fleet.as_ref()?, self.listeners[index].domain.as_ref()?, (self.id(), index)))
+        Some(HostUse::new(
+            self.fleet.as_ref()?,
+            self.listeners[index].domain.as_ref()?,
+            (self.id(), &self.section(index)),
+        ))
     }
 
     /// Closes all listeners.

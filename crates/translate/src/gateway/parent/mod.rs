@@ -21,7 +21,7 @@ use super::selector::Namespaces;
 use crate::cluster::FleetName;
 use crate::model::{Finding, Infrastructure, reasons};
 use crate::objects::{GatewayObject, GatewayObjectSpec, NamespacedName, ObjectId, ObjectKind, StringMap};
-use crate::tenancy::port_claims::{Claim, ClaimKind, ListenerId};
+use crate::tenancy::port_claims::{Claim, ClaimKind, ListenerId, Section};
 
 const OWN_FLEET: &str =
     "use a GatewayClass whose spec.parametersRef names a ProxyFleetTemplate, which gives each Gateway its own fleet";
@@ -86,7 +86,13 @@ impl Parent {
     }
 
     pub(crate) fn listener_id(&self, index: usize) -> ListenerId {
-        ListenerId { parent: self.id().clone(), index, gateway: self.gateway.clone() }
+        ListenerId { parent: self.id().clone(), section: self.section(index), gateway: self.gateway.clone() }
+    }
+
+    fn section(&self, index: usize) -> Section {
+        let name = self.listeners[index].name.as_str();
+        let duplicate = self.listeners[..index].iter().filter(|earlier| earlier.name == name).count();
+        Section { name: name.into(), duplicate }
     }
 
     /// Returns the ports that are opened only because a listener asks for them, with its position.

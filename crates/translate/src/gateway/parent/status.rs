@@ -15,7 +15,7 @@ use crate::model::{
     Condition, Draft, Finding, GatewayPort, GatewayStatus, HostKey, Infrastructure, ListenerDraft, reasons,
 };
 use crate::objects::{FleetProtocol, ObjectId, ObjectKind};
-use crate::tenancy::port_claims::{ClaimedBy, ListenerMode, PortEntry};
+use crate::tenancy::port_claims::{ClaimedBy, ListenerMode, PortEntry, Section};
 use crate::tenancy::port_owner::{Decision, PortOwner};
 
 /// Read access to the owners of hosts.
@@ -27,7 +27,7 @@ pub(crate) trait OwnerView {
 
 /// Read access to what is attached to a parent.
 pub(crate) trait AttachedView: OwnerView {
-    fn attached_routes(&self, parent: &ObjectId, listener: usize) -> u32;
+    fn attached_routes(&self, parent: &ObjectId, listener: &Section) -> u32;
     fn attached_listener_sets(&self, gateway: &ObjectId) -> u32;
     /// Returns the ports that a fleet opens because listeners ask for them.
     fn requested_ports(&self, fleet: &FleetName) -> Vec<Port>;
@@ -46,7 +46,7 @@ pub(crate) fn draft(
     let mut invalid = Vec::new();
     let mut requests = BTreeSet::new();
     for (index, (listener, own)) in parent.listeners.iter().zip(&resolved.listeners).enumerate() {
-        let problem = own.problem.clone().or_else(|| conflict(view, listener, own.entry.as_ref()?));
+        let problem = own.problem.clone().or_else(|| conflict(view, index, listener, own.entry.as_ref()?));
         // Without a refusal of its own or of the parent, an invalid listener lacks a certificate.
         let lacks_certificate = !own.is_valid && parent.refusal.is_none();
         let cause = if lacks_certificate { problem.as_ref().or(own.unresolved.first()) } else { problem.as_ref() };
@@ -68,7 +68,7 @@ pub(crate) fn draft(
         listeners.push(ListenerDraft {
             name: listener.name.clone(),
             supported_kinds: listener.kinds.iter().map(|kind| kind.as_str()).collect(),
-            attached_routes: view.attached_routes(parent.id(), index),
+            attached_routes: view.attached_routes(parent.id(), &parent.section(index)),
             conditions,
             resources: serving.map(resources).unwrap_or_default(),
         });
@@ -84,7 +84,7 @@ pub(crate) fn draft(
         let client_certificate = resolved.client_certificate.as_ref().and_then(|found| found.as_ref().err());
         findings.extend(client_certificate.map(|problem| problem.finding(reasons::REFERENCE_INVALID)));
         conditions.extend(gateway_conditions(parent, resolved, client_certificate));
-        if let Some(message) = merged(view, parent, resolved) {
+        if let Some(message) = merged(view, resolved) {
             // Only `scalwsctl up` serves such a Gateway. A cluster would not.
             if parent.asks_for_infrastructure {
                 let message = format!("{message}, although it asks for its own address or infrastructure");
@@ -116,7 +116,7 @@ pub(crate) fn draft(
 }
 
 /// Describes the first listener of a Gateway that is served together with one of another.
-fn merged(view: &dyn OwnerView, parent: &Parent, resolved: &Resolved) -> Option<String> {
+fn merged(view: &dyn OwnerView, resolved: &Resolved) -> Option<String> {
     resolved.entries().find_map(|entry| {
         let ClaimedBy::Listener(own, _) = &entry.claimed_by else { return None };
         let listeners = &view.port_owner(&entry.host, entry.port)?.listeners;
@@ -124,7 +124,7 @@ fn merged(view: &dyn OwnerView, parent: &Parent, resolved: &Resolved) -> Option<
         let other = served.find(|id| id.gateway != own.gateway)?;
         let message = format!(
             "listener {:?} is merged with one of Gateway {}, so the routes of both are served at one address",
-            parent.listeners[own.index].name, other.gateway
+            own.section.name, other.gateway
         );
         (listeners.get(own) == Some(&Decision::Serves)).then_some(message)
     })
@@ -154,7 +154,7 @@ fn with_ports(view: &dyn AttachedView, infrastructure: &Infrastructure) -> Arc<I
 }
 
 /// Returns why another object has the host of a listener.
-fn conflict(view: &dyn OwnerView, listener: &Listener, entry: &PortEntry) -> Option<Problem> {
+fn conflict(view: &dyn OwnerView, index: usize, listener: &Listener, entry: &PortEntry) -> Option<Problem> {
     let ClaimedBy::Listener(id, _) = &entry.claimed_by else { return None };
     let why = match view.port_owner(&entry.host, entry.port)?.listeners.get(id)? {
         Decision::Serves | Decision::Invalid | Decision::Isolated(_) => return None,
@@ -165,11 +165,11 @@ fn conflict(view: &dyn OwnerView, listener: &Listener, entry: &PortEntry) -> Opt
     };
     if listener.mode.is_some_and(|mode| !mode.has_hostname()) {
         let message = format!("port {} is taken: {why}; use another port", listener.port);
-        return Some(Problem::new("HostnameConflict", format!("spec.listeners[{}].port", id.index), message));
+        return Some(Problem::new("HostnameConflict", format!("spec.listeners[{index}].port"), message));
     }
     let host = entry.host.describe();
     let message = format!("{host} on port {} is taken: {why}; use another hostname", listener.port);
-    Some(Problem::new("HostnameConflict", format!("spec.listeners[{}].hostname", id.index), message))
+    Some(Problem::new("HostnameConflict", format!("spec.listeners[{index}].hostname"), message))
 }
 
 /// `cause` is why the listener is not served.

@@ -87,7 +87,7 @@ impl Route {
 
 impl Site {
     fn host_use(&self, fleet: &FleetName, name: &Domain) -> HostUse {
-        HostUse::new(fleet, name, (&self.listener.parent, self.listener.index))
+        HostUse::new(fleet, name, (&self.listener.parent, &self.listener.section))
     }
 
     /// Returns the site with only the hostnames in `kept`, if it has any of them.

@@ -17,7 +17,6 @@ mod stream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use compact_str::CompactString;
 use config::{Domain, ListenerName};
 use gateway_types::{GROUP, ParentReference};
 
@@ -62,7 +61,6 @@ pub(crate) struct Attachment {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Site {
     listener: ListenerId,
-    name: CompactString,
     /// The port that the proxies listen on, if the fleet has it.
     port: Option<ListenerName>,
     mode: ListenerMode,
@@ -251,12 +249,11 @@ fn sites(
     let sites = listeners.iter().filter_map(|(index, listener)| {
         let host = listener.domain.clone()?;
         let hostnames = Some(intersect(&host, &hostnames)).filter(|hostnames| !hostnames.is_empty())?;
-        let name = listener.name.as_str().into();
         let port = listener.container_port;
         let is_open = listener.namespaces.has_others() || parent.shares_own_fleet();
         let admits_sets = parent.admits_other_sets();
         let mode = listener.mode?;
-        Some(Site { listener: parent.listener_id(*index), name, port, mode, is_open, admits_sets, host, hostnames })
+        Some(Site { listener: parent.listener_id(*index), port, mode, is_open, admits_sets, host, hostnames })
     });
     Some(sites.collect::<Box<[_]>>()).filter(|sites| !sites.is_empty()).ok_or_else(|| {
         let message =

@@ -24,7 +24,7 @@ use crate::model::{
 };
 use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::tenancy::owner::Conflict;
-use crate::tenancy::port_claims::ListenerMode;
+use crate::tenancy::port_claims::{ListenerMode, Section};
 use crate::tenancy::port_owner::{Decision, PortOwner};
 use crate::tenancy::required_policies;
 
@@ -42,7 +42,7 @@ pub(crate) struct RouteOutput {
     /// All resolved Service ports, served or not.
     pub(crate) backends: SmallSet<BackendRef>,
     /// The listeners whose `attachedRoutes` count the route, by parent and position.
-    pub(crate) attached: SmallSet<(ObjectId, usize)>,
+    pub(crate) attached: SmallSet<(ObjectId, Section)>,
     /// BackendTLSPolicies, each with a Gateway through which the route uses one of its Services.
     pub(crate) ancestors: Box<[(NamespacedName, NamespacedName)]>,
     pub(crate) draft: Arc<Draft>,
@@ -117,7 +117,8 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
         let outcome = outcome.and_then(|placed| too_large.clone().map_or(Ok(placed), Err));
         let variants = || variants.iter().map(|at| &builder.variants[*at]);
         if let Ok(placed) = &outcome {
-            attached.extend(placed.sites.iter().map(|site| (site.listener.parent.clone(), site.listener.index)));
+            attached
+                .extend(placed.sites.iter().map(|site| (site.listener.parent.clone(), site.listener.section.clone())));
             let policies = variants().flat_map(|variant| &variant.backends.policies);
             ancestors.extend(policies.map(|policy| (policy.clone(), attachment.gateway.clone())));
         }
@@ -358,7 +359,7 @@ impl<'a> Builder<'a> {
         field: &str,
     ) -> Result<Option<(Slot<'a>, Option<String>, &'a PortOwner)>, Problem> {
         let parent = &site.listener.parent;
-        let listener = format_args!("listener {:?} of {} {}", site.name, parent.kind(), parent.key());
+        let listener = format_args!("listener {:?} of {} {}", site.listener.section.name, parent.kind(), parent.key());
         let not_served = || format!("{listener} is not served; see its status");
         let decided = fleet.zip(site.port).and_then(|(fleet, port)| {
             let key = HostKey { fleet: fleet.clone(), domain: domain.clone() };

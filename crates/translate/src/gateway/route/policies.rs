@@ -66,7 +66,7 @@ impl<'a> ListenerPolicies<'a> {
                 let own = [
                     (Level::Gateway, attached(view, &gateway, None)),
                     (Level::ListenerSet, if *parent == gateway { &[] } else { attached(view, parent, None) }),
-                    (Level::Listener, attached(view, parent, Some(&site.name))),
+                    (Level::Listener, attached(view, parent, Some(&site.listener.section.name))),
                 ];
                 // Otherwise the route's owner could place a policy first, through a Gateway that has lost the host.
                 if own.iter().any(|(_, policies)| !policies.is_empty()) && may_serve(view, fleet, port, site) {
