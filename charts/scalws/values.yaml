@@ -47,7 +47,7 @@ controller:
   gatewayAPI: true
   # Serve a read-only status page, reachable by forwarding port 9446 of a controller (docs/guides/monitoring.md).
   statusPage: false
-  # Maximum status and Event writes per second. A new Ingress takes two writes; serving it waits for neither.
+  # Events per second. Status writes start at this rate and rise to 20 times as much. Serving waits for neither.
   statusWritesPerSecond: 50
   # error, warn, info or debug, or a filter such as `info,controller=debug`. Empty means info.
   logLevel: ""

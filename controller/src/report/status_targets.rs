@@ -22,10 +22,10 @@ pub(crate) struct StatusTarget {
 pub(crate) enum WriteQueue {
     /// The status of GatewayClasses, Gateways and ListenerSets.
     Parents,
-    /// The status of routes and BackendTLSPolicies.
+    /// The status of Ingresses, routes and policies.
     Routes,
-    /// The status of Ingresses, and the Events of all objects.
-    Others,
+    /// The Events of all objects.
+    Events,
 }
 
 impl WriteQueue {
@@ -33,13 +33,12 @@ impl WriteQueue {
     pub(crate) fn of_status(kind: ObjectKind) -> WriteQueue {
         match kind {
             ObjectKind::GatewayClass | ObjectKind::Gateway | ObjectKind::ListenerSet => WriteQueue::Parents,
-            ObjectKind::Ingress | ObjectKind::ProxyFleet => WriteQueue::Others,
             _ => WriteQueue::Routes,
         }
     }
 
     fn covers(self, kind: ObjectKind) -> bool {
-        self == WriteQueue::Others || self == WriteQueue::of_status(kind)
+        self == WriteQueue::Events || self == WriteQueue::of_status(kind)
     }
 }
 

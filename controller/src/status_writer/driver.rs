@@ -106,7 +106,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Writes the status of routes and policies, starting at `rate` writes per second.
+    /// Writes the status of Ingresses, routes and policies, starting at `rate` writes per second.
     pub(super) async fn routes(mut self, rate: u64) -> Infallible {
         self.rate = Some(AdaptiveRate::new(rate));
         self.writer.report.update(|report| report.track_dirty(WriteQueue::Routes));
@@ -116,16 +116,16 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Writes all other statuses and all Events.
-    pub(super) async fn objects(mut self) -> Infallible {
+    /// Writes all Events.
+    pub(super) async fn events(mut self) -> Infallible {
         let Writer { report, namespaces, .. } = self.writer;
         // Without the list, each existing Event costs one request that fails with a name conflict.
         if let Err(error) = api::find_events(self.connections.client(), namespaces, &mut self.plan.inherited).await {
             tracing::warn!(%error, "failed to list existing Events");
         }
-        report.update(|report| report.track_dirty(WriteQueue::Others));
+        report.update(|report| report.track_dirty(WriteQueue::Events));
         loop {
-            let has_more = self.check_dirty(WriteQueue::Others);
+            let has_more = self.check_dirty(WriteQueue::Events);
             self.step(has_more, pending()).await;
         }
     }
@@ -134,13 +134,11 @@ impl<'a> Driver<'a> {
     fn check_dirty(&mut self, queue: WriteQueue) -> bool {
         let pop = |report: &mut Report| std::iter::from_fn(|| report.pop_dirty(queue)).take(CHUNK).collect();
         let touched: Vec<_> = self.writer.report.update(pop);
+        let part = if queue == WriteQueue::Events { Part::Events } else { Part::Status };
         for object in &touched {
-            let status = (WriteQueue::of_status(object.kind()) == queue).then_some(Part::Status);
-            for part in status.into_iter().chain((queue == WriteQueue::Others).then_some(Part::Events)) {
-                let key = (object.clone(), part);
-                self.queue.touched(&key);
-                self.check(&key);
-            }
+            let key = (object.clone(), part);
+            self.queue.touched(&key);
+            self.check(&key);
         }
         touched.len() == CHUNK
     }

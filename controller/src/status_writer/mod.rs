@@ -55,7 +55,7 @@ pub(crate) struct Writer {
     pub(crate) instance: Arc<str>,
     /// The watched namespaces; empty means all.
     pub(crate) namespaces: Vec<String>,
-    /// The writes per second of Ingress status and Events, and the lowest rate of route status.
+    /// The writes per second of Events, and the lowest rate of Ingress and route status.
     pub(crate) rate: NonZeroU16,
     /// The `controllerName` of this controller's entries in Gateway API statuses.
     pub(crate) gateway_controller: Arc<str>,
@@ -100,7 +100,7 @@ impl Writer {
             never = Driver::new(self, FLEETS).fleets() => match never {},
             never = Driver::new(self, PARENTS).parents() => match never {},
             never = Driver::new(self, objects).routes(rate) => match never {},
-            never = Driver::new(self, objects).objects() => match never {},
+            never = Driver::new(self, objects).events() => match never {},
         }
     }
 }

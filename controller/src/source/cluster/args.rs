@@ -31,8 +31,8 @@ pub struct ClusterArgs {
     /// Watch Gateway API objects.
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
     pub gateway_api: bool,
-    /// Maximum writes per second of Ingress status and Events. Route status starts at this rate and rises to at most
-    /// 20 times as much, until the API server throttles it.
+    /// Maximum writes per second of Events. The status of Ingresses and routes starts at this rate and rises
+    /// to at most 20 times as much, until the API server throttles it.
     #[arg(long, value_name = "N", default_value = "50")]
     pub status_rate: NonZeroU16,
 }

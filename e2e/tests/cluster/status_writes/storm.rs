@@ -154,9 +154,10 @@ fn pass_a_backlog(fixture: &mut AuditFixture) -> Result<()> {
     fixture.until_written("app-0", STATUS, 2)?;
     let lag = push_lag(fixture, 51..101)?;
     let (waiting, written) = (fixture.metric("status_queue_depth")?, fixture.asked(STORM)?.count() - before);
-    eprintln!("push lag with {waiting} writes waiting at one a second: {lag}");
+    eprintln!("push lag with {waiting} writes waiting: {lag}");
     ensure!(waiting >= 20.0, "something waited for the backlog: only {waiting} writes are left");
-    ensure!(written as u64 <= began.elapsed().as_secs() + 1, "{written} writes in {:?}", began.elapsed());
+    // The rate rises from one write per second to 20.
+    ensure!(written as u64 <= 20 * (began.elapsed().as_secs() + 2), "{written} writes in {:?}", began.elapsed());
     Ok(())
 }
 
