@@ -241,10 +241,6 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     service.publisher.report.set_role(Role::Standby);
     let lease_duration = Duration::from_millis(settings.lease_ms);
     let heartbeat_ms = settings.heartbeat_ms();
-    let client = args.api_server.client().await?;
-    let name = &args.replica.lease;
-    let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
-    let lease = Lease::new(client, &name.namespace, &name.name, timeout);
     let state = watch::Sender::new(ElectionState::Following { leader: None });
     let role = watch::Sender::new(Role::Standby);
     let (reported, reports) = watch::channel(0);
@@ -265,19 +261,11 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     );
     let readiness = step_down_unless_publishing(state.subscribe(), service.publisher.status(), Arc::clone(&step_down));
     service.tasks.spawn("readiness monitor", readiness);
-    let port = args.metrics_listen.map(|address| address.port()).filter(|port| *port != 0);
-    let prober = Prober::new(settings.clone(), port);
-    let elector = Elector::new(settings);
     let term = Arc::new(Term::none());
-    let signals = Signals { reported: reports, step_down, release: release.clone() };
-    let election = election::run(elector, lease, prober, Arc::clone(&term), state, signals);
+    let serving = tokio::runtime::Handle::current();
+    let signals = Signals { reported: reports, step_down, release: release.clone(), serving };
     let tasks = service.tasks.clone();
-    let election_ended = CancellationToken::new();
-    let on_end = election_ended.clone().drop_guard();
-    tasks.spawn("election", async move {
-        let _on_end = on_end;
-        election.await;
-    });
+    let election_ended = spawn_election(args, settings, Arc::clone(&term), state, signals, &tasks).await?;
     let report = Arc::clone(&service.publisher.report);
     let own_role = role.clone();
     let shutdown = async move {
@@ -292,6 +280,40 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
         why
     };
     Ok((Leadership { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) }, shutdown))
+}
+
+/// Runs the election on its own thread, where thousands of agents cannot delay a renewal. The returned token is
+/// canceled when it ends.
+async fn spawn_election(
+    args: &Args,
+    settings: election::Settings,
+    term: Arc<Term>,
+    state: watch::Sender<ElectionState>,
+    signals: Signals,
+    tasks: &Tasks,
+) -> anyhow::Result<CancellationToken> {
+    let mut connections = args.api_server.connections().await?;
+    let name = args.replica.lease.clone();
+    let port = args.metrics_listen.map(|address| address.port()).filter(|port| *port != 0);
+    let ended = CancellationToken::new();
+    let on_end = ended.clone().drop_guard();
+
+    let election = async move {
+        let _on_end = on_end;
+        // A client's tasks belong to the runtime in which it is created.
+        connections.reconnect();
+        let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
+        let lease = Lease::new(connections.client().clone(), &name.namespace, &name.name, timeout);
+        let prober = Prober::new(settings.clone(), port);
+        election::run(Elector::new(settings), lease, prober, term, state, signals).await;
+    };
+    let supervisor = tasks.clone();
+    let run = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.map(|runtime| runtime.block_on(supervisor.supervise("election", election)))
+    };
+    tasks.spawn_thread("election", run).context("failed to start the election thread")?;
+    Ok(ended)
 }
 
 fn bind(address: IpAddr, port: u16) -> anyhow::Result<TcpListener> {

@@ -5,11 +5,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::api::Lease;
 use super::elector::Elector;
+use super::liveness::LivenessCheck;
 use super::probe::Prober;
 use super::term::Term;
 use super::types::{Effect, ElectionState, Input, Moment};
@@ -25,6 +27,8 @@ pub struct Signals {
     pub step_down: Arc<Notify>,
     /// Ends the election.
     pub release: CancellationToken,
+    /// The runtime that serves agents. The Lease is neither renewed nor acquired while it hangs.
+    pub serving: Handle,
 }
 
 /// Runs the election until [`Signals::release`] is canceled and the Lease is released.
@@ -34,7 +38,7 @@ pub async fn run(
     mut prober: Prober,
     term: Arc<Term>,
     state: watch::Sender<ElectionState>,
-    Signals { mut reported, step_down, release }: Signals,
+    Signals { mut reported, step_down, release, serving }: Signals,
 ) {
     let moment = || Moment {
         ms: term.now_ms(),
@@ -44,6 +48,7 @@ pub async fn run(
             .and_then(|since| i64::try_from(since.as_micros()).ok())
             .unwrap_or_default(),
     };
+    let mut liveness = LivenessCheck::new(serving);
     let mut idle: Option<Lease> = Some(lease);
     let mut in_flight: Option<Pending> = None;
     let mut releasing = false;
@@ -64,16 +69,20 @@ pub async fn run(
                 }
                 Effect::Released => return,
                 Effect::Read => {
+                    let alive = liveness.check();
                     in_flight = idle.take().map(|mut lease| -> Pending {
                         Box::pin(async move {
+                            alive.await;
                             let response = lease.read().await;
                             (lease, Input::Read(response))
                         })
                     });
                 }
                 Effect::Write { record, over } => {
+                    let alive = liveness.check();
                     in_flight = idle.take().map(|mut lease| -> Pending {
                         Box::pin(async move {
+                            alive.await;
                             let response = lease.write(record, over).await;
                             (lease, Input::Written(response))
                         })

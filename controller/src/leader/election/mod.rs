@@ -4,6 +4,7 @@ mod api;
 mod driver;
 mod elector;
 mod lease;
+mod liveness;
 mod probe;
 mod settings;
 mod term;
