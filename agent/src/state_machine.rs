@@ -91,6 +91,8 @@ struct Proxy {
 pub struct Agent {
     /// The volume and `scalwsd` state, for inspection. Inputs must go through [`Agent::handle`].
     pub core: AgentCore,
+    /// The sizes for the next stream. Only the simulation changes them.
+    pub sizes: limits::Sizes,
     boot_id: String,
     proxy: Proxy,
     served: ServedRoots,
@@ -108,6 +110,7 @@ impl Agent {
         let (core, effects) = AgentCore::open(image, boot_id);
         Agent {
             core,
+            sizes: limits::Sizes::default(),
             boot_id: boot_id.to_owned(),
             proxy: Proxy::default(),
             served: ServedRoots::default(),
@@ -205,7 +208,7 @@ impl Agent {
 
     fn connect(&mut self, response_ms: u64) {
         self.handle(Input::Disconnected);
-        let session = AgentSession::new(limits::STAGING).with_response_timeout(response_ms);
+        let session = AgentSession::new(limits::STAGING).with_sizes(&self.sizes).with_response_timeout(response_ms);
         self.stream = Some(Stream { session, stopwatch: Stopwatch::default(), reported_proxy_down: false });
         let facts = self.core.facts();
         self.jobs.push_back(Job::Session(session::Input::Connected(HelloFacts {

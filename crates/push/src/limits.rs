@@ -1,9 +1,7 @@
 //! Defines the size limits and timeouts of the protocol.
 
 /// The lowest and highest protocol version that this build supports.
-pub const PROTOCOL: (u32, u32) = (1, 2);
-/// The first protocol version that has `MembersBatch`.
-pub const BATCH_PROTOCOL: u32 = 2;
+pub const PROTOCOL: (u32, u32) = (2, 2);
 
 /// Returns [`PROTOCOL`], unless a test simulates version skew.
 pub fn protocol() -> (u32, u32) {
@@ -42,8 +40,10 @@ pub const PUSH_BYTES_PER_S: u64 = 16 * 1024;
 pub const IN_FLIGHT: u64 = 512 * 1024;
 /// Maximum number of times that the timeout doubles after consecutive timeouts.
 pub const TIMEOUT_DOUBLINGS: u32 = 6;
-/// How long a configuration waits for the member sets that it references.
+/// How long a configuration waits for the member sets that it references, unless it is an agent's first.
 pub const MEMBER_WAIT_MS: u64 = 1_000;
+/// Timeout of a connection attempt. It is long because a retry would only add to the load of a busy controller.
+pub const CONNECT_MS: u64 = 20_000;
 /// Timeout for Hello on a new stream.
 pub const HELLO_MS: u64 = 10_000;
 /// Maximum delay before the controller's first message, so that the agent does not fail over.
@@ -52,8 +52,8 @@ pub const FIRST_RESPONSE_MS: u64 = 500;
 pub const EPOCH_MS: u64 = 5_000;
 /// Maximum plausible lead of an agent's epoch over the controller's.
 pub const EPOCH_JUMP: u64 = 1 << 20;
-/// Maximum number of unacknowledged member updates.
-pub const MEMBER_WINDOW: u64 = 256;
+/// No batch of member updates is sent while this many bytes of them are unacknowledged.
+pub const MEMBER_WINDOW: usize = IN_FLIGHT as usize;
 /// A batch of member updates ends once it has this many bytes. Less than the room that [`CONTENT`] leaves.
 pub const MEMBER_BATCH: usize = 32 * 1024;
 /// Maximum number of leaves in a Hello or a NACK.
@@ -78,8 +78,64 @@ pub const SECRETS: usize = 256;
 pub const BLOBS: usize = 4_096;
 /// Maximum number of sets per MemberSets message.
 pub const MEMBER_SETS: usize = 1_024;
-/// Maximum size of a transfer that an agent buffers, in bytes.
-pub const STAGING: u64 = 256 * 1024 * 1024;
+/// Maximum size of a transfer that an agent buffers, in bytes. Four times the default budget of a fleet, which
+/// served objects may exceed by half, and which counts a Secret at no less than half its size.
+pub const STAGING: u64 = 2 << 30;
+
+/// The sizes and counts beyond which the protocol takes more steps, or a slower path. None may prevent convergence,
+/// which the simulation checks with tiny values. Each must be at least 1 and at most its default.
+#[derive(Clone, Copy, Debug)]
+pub struct Sizes {
+    /// See [`SENT_CHUNK`].
+    pub sent_chunk: usize,
+    /// See [`MEMBER_WINDOW`].
+    pub member_window: usize,
+    /// See [`MEMBER_BATCH`].
+    pub member_batch: usize,
+    /// See [`BLOBS`].
+    pub blobs: usize,
+    /// See [`MEMBER_SETS`].
+    pub member_sets: usize,
+    /// The configurations from which a delta can start.
+    pub history_steps: usize,
+    /// The changed keys across all of those.
+    pub history_keys: usize,
+    /// The deleted member sets that the load gate's snapshots keep. Beyond that, the snapshots are dropped.
+    pub snapshot_sets: usize,
+    /// The previous states of a member set from which a delta can start.
+    pub set_states: usize,
+    /// The deleted member sets that are remembered. An agent that has missed more lists its sets.
+    pub tombstones: usize,
+    /// The recent member roots that are recognized. The default covers 40 s of 100 publications per second.
+    pub member_roots: usize,
+    /// The same for the digests of member buckets, 80 s.
+    pub bucket_digests: usize,
+    /// The sent sets that a stream tracks until it has caught up. Beyond that, it sends full sets.
+    pub sent_sets: usize,
+    /// The unknown sets that one resync drops from an agent. The next heartbeat reveals any others.
+    pub stray_sets: usize,
+}
+
+impl Default for Sizes {
+    fn default() -> Sizes {
+        Sizes {
+            sent_chunk: SENT_CHUNK,
+            member_window: MEMBER_WINDOW,
+            member_batch: MEMBER_BATCH,
+            blobs: BLOBS,
+            member_sets: MEMBER_SETS,
+            history_steps: 4_096,
+            history_keys: 262_144,
+            snapshot_sets: 65_536,
+            set_states: 4,
+            tombstones: 65_536,
+            member_roots: 4_096,
+            bucket_digests: 8_192,
+            sent_sets: 4_096,
+            stray_sets: 65_536,
+        }
+    }
+}
 
 /// Returns the timeout for a push of this size, which is also the lifetime of its admission permit.
 pub fn push_deadline_ms(bytes: u64) -> u64 {

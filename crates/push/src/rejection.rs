@@ -16,8 +16,6 @@ pub const MALFORMED: &str = "malformed";
 pub const INVALID_BODY: &str = "invalid_body";
 /// A full resync does not produce the announced root.
 pub const ROOT_MISMATCH: &str = "root_mismatch";
-/// The agent lacks more than [`crate::limits::BLOBS`] of the referenced secrets.
-pub const TOO_MANY_SECRETS: &str = "too_many_secrets";
 /// A requested secret did not arrive. Transient.
 pub const SECRET_MISSING: &str = "secret_missing";
 

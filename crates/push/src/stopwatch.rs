@@ -2,7 +2,7 @@
 
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as FromController;
-use proto::v1::{AgentMessage, ControllerMessage, Drop, Members, MembersBatch, Version};
+use proto::v1::{AgentMessage, ControllerMessage, MembersBatch, Version};
 
 /// Times the traced pushes of one stream. Times are microseconds of a monotonic clock.
 #[derive(Debug, Default)]
@@ -25,14 +25,7 @@ impl Stopwatch {
             (Some(FromController::Begin(begin)), id) => {
                 self.transfer = id.map(|id| (begin.version, now_us, id.to_owned()));
             }
-            (
-                Some(
-                    FromController::Members(Members { seq, .. })
-                    | FromController::MembersBatch(MembersBatch { seq, .. })
-                    | FromController::Drop(Drop { seq, .. }),
-                ),
-                Some(_),
-            ) => {
+            (Some(FromController::MembersBatch(MembersBatch { seq, .. })), Some(_)) => {
                 self.members = Some((*seq, self.members.map_or(now_us, |(_, since)| since)));
             }
             _ => {}
@@ -78,7 +71,7 @@ mod tests {
         for (traceparent, expected) in [(&*traced, [0, 30, 0, 30, 0]), ("", [0; 5]), ("00-two\nlines-01", [0; 5])] {
             let mut watch = Stopwatch::default();
             let begin = FromController::Begin(Begin { version: version(2), ..Begin::default() });
-            for push in [begin, FromController::Members(Members { seq: 1, ..Members::default() })] {
+            for push in [begin, FromController::MembersBatch(MembersBatch { seq: 1, ..MembersBatch::default() })] {
                 watch.received(
                     &ControllerMessage {
                         message: Some(push),

@@ -268,6 +268,7 @@ impl Candidate {
             Event::Traffic { applied, sample } => report.add_traffic_sample(fleet, (agent.to_owned(), applied, sample)),
             Event::Closed(_) => record(AgentEvent::Disconnected { session, why: String::new(), silent: false }),
             Event::Refused { .. }
+            | Event::AwaitsPermit
             | Event::Overdue { .. }
             | Event::MembersCurrent { .. }
             | Event::MembersRefused { .. }

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use push::agent_session::Timings;
+use push::server_session::Event;
 use push::server_session::measure::{Measurement, Position, Push};
-use push::server_session::{BUSY, Close, Event};
 
 use super::lane::LaneTimeline;
 use super::metrics::FleetSeries;
@@ -95,10 +95,8 @@ impl FleetTimeline {
                 if served {
                     self.series.disconnected(close);
                 }
-                if *close == Close::GoAway(BUSY) {
-                    self.series.not_admitted.inc();
-                }
             }
+            Event::AwaitsPermit => _ = self.series.not_admitted.inc(),
             _ => {}
         }
     }

@@ -13,7 +13,7 @@ const TIMES: [f64; 16] =
     [0.0005, 0.001, 0.002, 0.003, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
 
 /// The known NACK codes. Any other code counts as `other`, so that agents cannot create series.
-const CODES: [&str; 15] = [
+const CODES: [&str; 14] = [
     "base_lost",
     "crash_loop",
     "crashed",
@@ -26,7 +26,6 @@ const CODES: [&str; 15] = [
     "root_mismatch",
     "secret_missing",
     "too_large",
-    "too_many_secrets",
     "volume",
     "other",
 ];
@@ -111,7 +110,7 @@ impl PushMetrics {
             not_admitted: registry.series(
                 "admission_rejections",
                 ["fleet"],
-                "Agent sessions rejected because too many initial syncs were in progress",
+                "Agent sessions that had to wait because too many initial syncs were in progress",
                 Counter::default,
             ),
         }

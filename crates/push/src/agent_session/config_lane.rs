@@ -17,10 +17,12 @@ use crate::{limits, rejection};
 /// Number of rejected roots to remember, so that no resync is requested for them.
 const REFUSED: usize = 64;
 
-/// The controller replicas and the schedule for trying them.
+/// The transfers of one stream.
 #[derive(Debug, Default)]
 pub(super) struct ConfigLane {
     staging_limit: u64,
+    /// See [`limits::BLOBS`].
+    pub(super) blobs_per_request: usize,
     /// The highest epoch seen.
     epoch: u64,
     /// The applied version, with its root if it was applied on this stream.
@@ -60,7 +62,7 @@ fn root(local: &dyn LocalState) -> Digest {
 
 impl ConfigLane {
     pub(super) fn new(staging_limit: u64) -> ConfigLane {
-        ConfigLane { staging_limit, ..ConfigLane::default() }
+        ConfigLane { staging_limit, blobs_per_request: limits::BLOBS, ..ConfigLane::default() }
     }
 
     pub(super) fn connected(&mut self, highest_epoch: u64, applied: Option<Version>) {
@@ -155,7 +157,7 @@ impl ConfigLane {
         };
         if !staging.may_commit() {
             // A duplicate Commit is harmless, but a missing chunk is not.
-            return if staging.complete.is_some() || staging.requested {
+            return if staging.complete.is_some() || staging.requested.is_some() {
                 Ok(())
             } else {
                 Err(ProtocolError("a chunk is missing").into())
@@ -168,18 +170,17 @@ impl ConfigLane {
         let rejected = match decoded {
             Err(rejected) => Some(rejected),
             Ok(()) if missing.is_empty() => {
-                staging.complete = Some(now);
+                // The first configuration makes the pod ready, so it waits for the endpoints without a timeout.
+                let wait_ms = if self.applied.is_none() { u64::MAX } else { limits::MEMBER_WAIT_MS };
+                staging.complete = Some(now.saturating_add(wait_ms));
                 None
             }
-            Ok(()) if missing.len() > limits::BLOBS => {
-                Some(Rejection(rejection::TOO_MANY_SECRETS, "the transfer references too many missing secrets"))
-            }
-            Ok(()) if staging.requested => {
+            Ok(()) if staging.requested.is_some_and(|before| missing.len() >= before) => {
                 Some(Rejection(rejection::SECRET_MISSING, "a requested secret did not arrive"))
             }
             Ok(()) => {
-                staging.requested = true;
-                let digests = missing.iter().map(wire::raw).collect();
+                staging.request_secrets(missing.len());
+                let digests = missing.iter().take(self.blobs_per_request).map(wire::raw).collect();
                 let request = BlobRequest { transfer: staging.transfer, digests };
                 out.push(Effect::Send(wire::to_controller(Message::BlobRequest(request))));
                 None
@@ -243,10 +244,10 @@ impl ConfigLane {
             self.start_apply(version, root, Effect::Adopt { version, root }, out);
             return;
         }
-        if let Some(staging) = self.staging.take_if(|staging| {
-            let waited = |complete: u64| now >= complete.saturating_add(limits::MEMBER_WAIT_MS);
-            staging.complete.is_some_and(|complete| members >= staging.member_seq || waited(complete))
-        }) {
+        if let Some(staging) = self
+            .staging
+            .take_if(|staging| staging.complete.is_some_and(|until| members >= staging.member_seq || now >= until))
+        {
             self.finish(staging, local, out);
         }
         if self.applying.is_none()
@@ -356,11 +357,7 @@ impl ConfigLane {
 
     /// Returns when the lane's next timer expires.
     pub(super) fn deadline(&self) -> Option<u64> {
-        let swap = self
-            .staging
-            .as_ref()
-            .and_then(|staging| staging.complete)
-            .map(|complete| complete.saturating_add(limits::MEMBER_WAIT_MS));
+        let swap = self.staging.as_ref().and_then(|staging| staging.complete);
         let swap = if self.applying.is_none() { swap } else { None };
         let difference = self.differs_since.map(|since| since.saturating_add(limits::PUSH_MS));
         [swap, difference].into_iter().flatten().min()

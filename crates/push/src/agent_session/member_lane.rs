@@ -1,11 +1,11 @@
 //! Receives member updates: checks sequence numbers, resolves set IDs and tracks acknowledgments.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use prost::Message as _;
 use proto::v1::members::Content;
-use proto::v1::{Drop, Members, MembersBatch};
+use proto::v1::{Members, MembersBatch};
 use proxy_api::Digest;
 use proxy_api::digest::members;
 
@@ -27,8 +27,6 @@ pub(super) struct Change {
 /// The result of decoding a member message.
 #[derive(Debug)]
 pub(super) enum Decoded {
-    /// A duplicate.
-    Duplicate,
     Change(Change),
     /// The content is invalid, and the set stays unchanged.
     Rejection {
@@ -43,8 +41,8 @@ pub(super) enum Decoded {
 pub(super) struct MemberLane {
     received: u64,
     applied: u64,
-    /// The sequence number that ends the latest batch. Earlier ones are not acknowledged on their own.
-    batch_end: u64,
+    /// The last sequence number and the size of each batch that is not complete.
+    pending: VecDeque<(u64, usize)>,
     names: SetNames,
     /// Sequence numbers above `applied` that completed without a call to `scalwsd`.
     settled: BTreeSet<u64>,
@@ -58,29 +56,20 @@ impl MemberLane {
         self.applied
     }
 
-    /// Returns whether the sequence number is new. A gap is a protocol error.
-    fn next(&mut self, seq: u64) -> Result<bool, ProtocolError> {
-        if seq <= self.received {
-            return Ok(false);
-        }
-        if seq != self.received + 1 {
-            return Err(ProtocolError("a member message is missing"));
-        }
-        if seq - self.applied > 2 * limits::MEMBER_WINDOW {
-            return Err(ProtocolError("too many unacknowledged member messages"));
-        }
-        self.received = seq;
-        Ok(true)
-    }
+    fn take(&mut self, seq: u64, message: Members) -> Result<Decoded, ProtocolError> {
+        let content = message.content.ok_or(ProtocolError("a member message without content"))?;
+        let (set, before, digest) = if let Content::Drop(_) = content {
+            wire::name(&message.set_name, limits::SET_NAME)?;
+            self.names.remove(message.set_id, &message.set_name);
+            (message.set_name.as_str().into(), None, Prefix::of(&members(&message.set_name, [])))
+        } else {
+            let digest = wire::prefix(&message.digest)?;
+            let (set, before) = self.name(message.set_id, &message.set_name, digest)?;
+            (set, before, digest)
+        };
 
-    pub(super) fn take(&mut self, message: Members) -> Result<Decoded, ProtocolError> {
-        if !self.next(message.seq)? {
-            return Ok(Decoded::Duplicate);
-        }
-        let digest = wire::prefix(&message.digest)?;
-        let (set, before) = self.name(message.set_id, &message.set_name, digest)?;
-        let seq = message.seq;
-        let change = match message.content.ok_or(ProtocolError("a member message without content"))? {
+        let change = match content {
+            Content::Drop(_) => Ok(MembersChange::Drop),
             Content::Full(full) => sorted(full.members).and_then(|all| {
                 let right = digest.fits(&members(&set, all.iter().map(|member| &**member)));
                 if right { Ok(MembersChange::Full(all)) } else { Err("members do not match their digest") }
@@ -104,29 +93,32 @@ impl MemberLane {
     }
 
     pub(super) fn take_batch(&mut self, batch: MembersBatch) -> Result<Vec<Decoded>, ProtocolError> {
+        if batch.seq <= self.received || batch.updates.is_empty() {
+            // Ignore a duplicate.
+            return Ok(Vec::new());
+        }
+        if batch.seq != self.received + 1 {
+            return Err(ProtocolError("a member message is missing"));
+        }
         let mut updates = batch.updates;
+        let bytes = updates.len();
+        let pending: usize = self.pending.iter().map(|(_, bytes)| bytes).sum();
+        if pending >= limits::MEMBER_WINDOW {
+            return Err(ProtocolError("too many unacknowledged member updates"));
+        }
+
         let mut decoded = Vec::new();
         while !updates.is_empty() {
-            let index = decoded.len() as u64;
-            if index >= limits::MEMBER_WINDOW {
+            if bytes - updates.len() >= limits::MEMBER_BATCH {
                 return Err(ProtocolError("too many member updates in one batch"));
             }
             let update = Members::decode_length_delimited(&mut updates);
             let update = update.map_err(|_| ProtocolError("a malformed member update"))?;
-            decoded.push(self.take(Members { seq: batch.seq.saturating_add(index), ..update })?);
+            self.received += 1;
+            decoded.push(self.take(self.received, update)?);
         }
-        self.batch_end = self.received;
+        self.pending.push_back((self.received, bytes));
         Ok(decoded)
-    }
-
-    pub(super) fn take_drop(&mut self, message: &Drop) -> Result<Decoded, ProtocolError> {
-        if !self.next(message.seq)? {
-            return Ok(Decoded::Duplicate);
-        }
-        wire::name(&message.set_name, limits::SET_NAME)?;
-        let set: Arc<str> = message.set_name.as_str().into();
-        let digest = Prefix::of(&members(&set, []));
-        Ok(Decoded::Change(Change { seq: message.seq, set, change: MembersChange::Drop, digest }))
     }
 
     /// Returns the set's name and previous digest. Only the first message for a set carries the name.
@@ -140,17 +132,18 @@ impl MemberLane {
         Ok((name.into(), None))
     }
 
-    /// Marks messages up to `seq` as complete. Returns the number to acknowledge if it advanced to the end
-    /// of the latest batch or beyond.
+    /// Marks messages up to `seq` as complete. Returns the number to acknowledge if that completes a batch.
     pub(super) fn done(&mut self, seq: u64) -> Option<u64> {
-        let before = self.applied;
         self.applied = self.applied.max(seq.min(self.received));
         while self.settled.remove(&(self.applied + 1)) {
             self.applied += 1;
         }
         let applied = self.applied;
         self.settled.retain(|number| *number > applied);
-        (applied > before && applied >= self.batch_end).then_some(applied)
+
+        let before = self.pending.len();
+        self.pending.retain(|(last_seq, _)| *last_seq > applied);
+        (self.pending.len() < before).then_some(applied)
     }
 
     /// Completes a message that needs no call to `scalwsd`.

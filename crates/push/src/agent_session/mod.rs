@@ -53,6 +53,8 @@ pub struct AgentSession {
     /// The root reported in Hello, which may be stale by the time Welcome arrives.
     hello_root: Option<Digest>,
     proxy_down: bool,
+    /// See [`limits::MEMBER_SETS`].
+    sets_per_page: usize,
 }
 
 /// Bounds for the heartbeat interval that a controller announces, in milliseconds.
@@ -74,7 +76,15 @@ impl AgentSession {
             freshness: Freshness::Stale,
             hello_root: None,
             proxy_down: false,
+            sets_per_page: limits::MEMBER_SETS,
         }
+    }
+
+    /// Replaces the default sizes.
+    pub fn with_sizes(mut self, sizes: &limits::Sizes) -> AgentSession {
+        self.sets_per_page = sizes.member_sets;
+        self.config.blobs_per_request = sizes.blobs;
+        self
     }
 
     /// Shortens the timeout for the first response to Hello, which defaults to three heartbeats. This speeds up
@@ -286,12 +296,6 @@ impl AgentSession {
                 self.config.abort(abort.transfer);
                 Ok(())
             }
-            FromController::Members(message) => {
-                self.config.fence(message.epoch, out)?;
-                let decoded = self.members.take(message)?;
-                self.decoded(decoded, local, out);
-                Ok(())
-            }
             FromController::MembersBatch(batch) => {
                 self.config.fence(batch.epoch, out)?;
                 let updates = self.members.take_batch(batch)?;
@@ -299,12 +303,6 @@ impl AgentSession {
                 for decoded in updates {
                     self.decoded(decoded, local, out);
                 }
-                Ok(())
-            }
-            FromController::Drop(message) => {
-                self.config.fence(message.epoch, out)?;
-                let decoded = self.members.take_drop(&message)?;
-                self.decoded(decoded, local, out);
                 Ok(())
             }
             FromController::SendBuckets(_) => {
@@ -316,7 +314,7 @@ impl AgentSession {
                 Ok(())
             }
             FromController::SendMemberSets(request) => {
-                send_member_sets(wire::bucket_numbers(&request.buckets)?, local, out);
+                send_member_sets(wire::bucket_numbers(&request.buckets)?, self.sets_per_page, local, out);
                 Ok(())
             }
         }
@@ -324,7 +322,6 @@ impl AgentSession {
 
     fn decoded(&mut self, decoded: Decoded, local: &dyn LocalState, out: &mut Vec<Effect>) {
         match decoded {
-            Decoded::Duplicate => {}
             Decoded::Change(member_lane::Change { seq, set, change, digest }) => {
                 out.push(Effect::Members { seq, set, change, digest })
             }
@@ -431,7 +428,7 @@ fn send_member_buckets(local: &dyn LocalState, out: &mut Vec<Effect>) {
 }
 
 /// Lists the sets in these buckets, in messages of bounded size.
-fn send_member_sets(buckets: &[u8], local: &dyn LocalState, out: &mut Vec<Effect>) {
+fn send_member_sets(buckets: &[u8], per_page: usize, local: &dyn LocalState, out: &mut Vec<Effect>) {
     let sets = buckets.iter().flat_map(|number| {
         let mut sets = Vec::new();
         local.members().for_each_leaf(*number, &mut |key, digest| {
@@ -441,7 +438,7 @@ fn send_member_sets(buckets: &[u8], local: &dyn LocalState, out: &mut Vec<Effect
     });
     let mut sets = sets.peekable();
     loop {
-        let part: Vec<MemberSet> = sets.by_ref().take(limits::MEMBER_SETS).collect();
+        let part: Vec<MemberSet> = sets.by_ref().take(per_page).collect();
         let last = sets.peek().is_none();
         send(ToController::MemberSets(MemberSets { sets: part, last }), out);
         if last {

@@ -39,6 +39,18 @@ impl SetNames {
         *page = [before, after, &id.to_le_bytes(), &digest.0, &len.to_le_bytes(), name.as_bytes()].concat().into();
     }
 
+    /// Removes an ID, unless it now stands for another set.
+    pub(super) fn remove(&mut self, id: u32, name: &str) {
+        let Some(page) = self.0.get_mut(&(id / PAGE_IDS)) else { return };
+        let Some(entry) = find(page, id) else { return };
+        if page[entry.start + HEADER..entry.end] == *name.as_bytes() {
+            *page = [&page[..entry.start], &page[entry.end..]].concat().into();
+        }
+        if page.is_empty() {
+            self.0.remove(&(id / PAGE_IDS));
+        }
+    }
+
     /// Replaces the digest of a set. Returns its name and previous digest.
     pub(super) fn update(&mut self, id: u32, digest: Prefix) -> Option<(Arc<str>, Prefix)> {
         let page = self.0.get_mut(&(id / PAGE_IDS))?;
@@ -52,6 +64,20 @@ impl SetNames {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dropped_sets_leave_nothing_behind_and_keep_reassigned_ids() {
+        let mut names = SetNames::default();
+        for id in 0..100 {
+            names.insert(id, "new", Prefix([0; 16]));
+        }
+        for id in 0..100 {
+            names.remove(id, "old");
+            assert!(names.update(id, Prefix([0; 16])).is_some());
+            names.remove(id, "new");
+        }
+        assert!(names.0.is_empty());
+    }
 
     #[test]
     fn each_id_keeps_its_latest_name_and_digest() {

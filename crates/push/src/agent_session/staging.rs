@@ -51,10 +51,10 @@ pub(super) struct Staging {
     patches: BTreeMap<Key, Patch>,
     removes: BTreeSet<Key>,
     blobs: BTreeMap<Digest, Secret>,
-    /// When the transfer and all its secrets had arrived.
+    /// Set once the transfer and all its secrets have arrived: until when it waits for its member sets.
     pub(super) complete: Option<u64>,
-    /// Whether missing secrets were requested.
-    pub(super) requested: bool,
+    /// The number of secrets that were missing at the latest request for them.
+    pub(super) requested: Option<usize>,
 }
 
 impl std::fmt::Debug for Staging {
@@ -94,7 +94,7 @@ impl Staging {
             removes: BTreeSet::new(),
             blobs: BTreeMap::new(),
             complete: None,
-            requested: false,
+            requested: None,
         }))
     }
 
@@ -107,7 +107,7 @@ impl Staging {
             return Ok(());
         }
         let end = self.received.saturating_add(data.len() as u64);
-        let limit = if self.requested { self.limit } else { self.expected };
+        let limit = if self.requested.is_some() { self.limit } else { self.expected };
         if offset > self.received || end > limit {
             return Err(ProtocolError("a chunk is missing, or there are too many"));
         }
@@ -134,7 +134,17 @@ impl Staging {
 
     /// Returns whether all announced bytes have arrived and a Commit would not be a duplicate.
     pub(super) fn may_commit(&self) -> bool {
-        self.complete.is_none() && self.received >= self.expected && (!self.requested || self.received > self.expected)
+        let has_arrived = match self.requested {
+            None => self.received >= self.expected,
+            Some(_) => self.received > self.expected && (self.buffer.is_empty() || self.rejected.is_some()),
+        };
+        has_arrived && self.complete.is_none()
+    }
+
+    /// Records a request for some of the `missing` secrets, which the next Commit completes.
+    pub(super) fn request_secrets(&mut self, missing: usize) {
+        self.requested = Some(missing);
+        self.expected = self.received;
     }
 
     /// Fails unless all bytes so far were valid changes.
@@ -153,7 +163,7 @@ impl Staging {
                     }
                     self.blobs.insert(secret.digest(), secret);
                 }
-                _ if self.requested => {
+                _ if self.requested.is_some() => {
                     return Err(Rejection(rejection::MALFORMED, "the response to BlobRequest contains other changes"));
                 }
                 change::Change::Put(put) => self.put(&put)?,

@@ -39,7 +39,7 @@ impl Fleet {
                 }
             }
         }
-        let frames = Arc::new(builder.build());
+        let frames = Arc::new(builder.build(self.sizes.sent_chunk));
         self.cache.insert(key, &frames);
         Some(frames)
     }
@@ -61,7 +61,7 @@ impl Fleet {
         let mut builder = Builder::new(base, to.root);
         self.put_all(&mut builder, to, self.keys_at(to, &differing), false);
         builder.replace(differing);
-        let frames = Arc::new(builder.build());
+        let frames = Arc::new(builder.build(self.sizes.sent_chunk));
         self.cache.insert(key, &frames);
         frames
     }

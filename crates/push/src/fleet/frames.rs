@@ -10,7 +10,6 @@ use zeroize::Zeroizing;
 
 use super::Resource;
 use super::encoding::{Encoded, encode_change};
-use crate::limits;
 use crate::secret::Secret;
 
 /// The number of chunks that a delta keeps. Keeping all of a full transfer would store every body twice.
@@ -25,6 +24,7 @@ pub struct Frames {
     /// The end offset of each item.
     ends: Vec<u64>,
     chunks: usize,
+    chunk_bytes: usize,
     /// The first chunks, which sessions share.
     kept: Vec<OnceLock<Bytes>>,
     holds_secrets: bool,
@@ -77,7 +77,7 @@ impl Frames {
         }
     }
 
-    /// Returns a chunk of at most [`limits::SENT_CHUNK`] bytes.
+    /// Returns a chunk of at most [`crate::limits::SENT_CHUNK`] bytes.
     pub fn chunk(&self, index: usize) -> Option<Bytes> {
         match self.kept.get(index) {
             Some(kept) => Some(kept.get_or_init(|| self.assemble(index)).clone()),
@@ -86,8 +86,8 @@ impl Frames {
     }
 
     fn assemble(&self, index: usize) -> Bytes {
-        let start = index as u64 * limits::SENT_CHUNK as u64;
-        let end = (start + limits::SENT_CHUNK as u64).min(self.len());
+        let start = index as u64 * self.chunk_bytes as u64;
+        let end = (start + self.chunk_bytes as u64).min(self.len());
         let first = self.ends.partition_point(|item_end| *item_end <= start);
         let mut at = if first == 0 { 0 } else { self.ends[first - 1] };
         let mut buffer = Zeroizing::new(Vec::with_capacity((end - start) as usize));
@@ -104,12 +104,19 @@ impl Frames {
         if self.holds_secrets { Bytes::from_owner(buffer) } else { Bytes::from(std::mem::take(&mut *buffer)) }
     }
 
-    /// Encodes the requested secrets. Fails with the first digest that is unknown or not referenced by this delta.
+    /// Returns the number of secrets that the puts reference.
+    pub fn secrets(&self) -> usize {
+        self.secrets.len()
+    }
+
+    /// Encodes the requested secrets as chunks. Fails with the first digest that this delta does not reference.
     pub fn blobs(&self, digests: &[Digest]) -> Result<Vec<Bytes>, Digest> {
-        digests
-            .iter()
-            .map(|digest| self.secrets.get(digest).map(|secret| blob(digest, secret)).ok_or(*digest))
-            .collect()
+        let mut chunks = Vec::new();
+        for digest in digests {
+            let blob = blob(digest, self.secrets.get(digest).ok_or(*digest)?);
+            chunks.extend(blob.chunks(self.chunk_bytes).map(|chunk| blob.slice_ref(chunk)));
+        }
+        Ok(chunks)
     }
 }
 
@@ -201,7 +208,7 @@ impl Builder {
         self.replaced = buckets;
     }
 
-    pub(super) fn build(self) -> Frames {
+    pub(super) fn build(self, chunk_bytes: usize) -> Frames {
         let holds_secrets = !self.sent.is_empty();
         let mut items = self.puts;
         items.splice(..0, self.sent.into_values().map(Encoded::Bytes));
@@ -214,13 +221,13 @@ impl Builder {
                 end
             })
             .collect();
-        let chunks = end.div_ceil(limits::SENT_CHUNK as u64) as usize;
+        let chunks = end.div_ceil(chunk_bytes as u64) as usize;
         let kept = (0..chunks.min(KEPT_CHUNKS)).map(|_| OnceLock::new()).collect();
         let base = self.base;
         let root = self.root;
         let replaced = self.replaced;
         let secrets = self.secrets;
-        Frames { base, root, replaced, items, ends, chunks, kept, holds_secrets, secrets }
+        Frames { base, root, replaced, items, ends, chunks, chunk_bytes, kept, holds_secrets, secrets }
     }
 }
 

@@ -4,10 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use proxy_api::{Digest, Key};
 
-/// Maximum number of steps.
-const STEPS: usize = 4_096;
-/// Maximum number of changed keys across all steps.
-const KEYS: usize = 262_144;
+use crate::limits::Sizes;
 
 struct Step {
     serial: u64,
@@ -29,12 +26,12 @@ impl History {
         History { steps: VecDeque::new(), keys: 0, newest: root, serials: BTreeMap::from([(root, 0)]) }
     }
 
-    pub(super) fn push(&mut self, serial: u64, root: Digest, changed: Vec<(Key, Option<Digest>)>) {
+    pub(super) fn push(&mut self, serial: u64, root: Digest, changed: Vec<(Key, Option<Digest>)>, sizes: &Sizes) {
         self.keys += changed.len();
         self.steps.push_back(Step { serial, before: self.newest, changed });
         self.newest = root;
         self.serials.insert(root, serial);
-        while self.steps.len() > STEPS || (self.keys > KEYS && self.steps.len() > 1) {
+        while self.steps.len() > sizes.history_steps || (self.keys > sizes.history_keys && self.steps.len() > 1) {
             let Some(oldest) = self.steps.pop_front() else { break };
             self.keys -= oldest.changed.len();
             // Keep the entry if the same root recurred later.

@@ -1,24 +1,19 @@
 //! Stores the member sets of a fleet, with a short history for deltas.
 
-mod batch;
 mod bucket_history;
+mod update;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
+use proxy_api::digest::Bucketed;
 use proxy_api::{Digest, MemberTree};
 
-use crate::limits;
-use batch::EncodedUpdate;
-pub use batch::{MemberBatch, UpdateSize};
+use crate::limits::{self, Sizes};
 use bucket_history::BucketHistory;
-
-/// Number of previous states kept per set.
-const PAST: usize = 4;
-/// Maximum number of deleted sets to remember.
-const TOMBSTONES: usize = 65_536;
-/// Number of recent member roots that identify a version. They cover 40 s of 100 publications per second.
-const ROOTS: usize = 4_096;
+use update::EncodedUpdate;
+pub use update::UpdateSize;
 
 /// A delta between two states of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,16 +51,18 @@ pub struct Tombstone {
 pub struct MemberSet {
     name: Arc<str>,
     id: u32,
+    bucket: u8,
     version: u64,
     /// Sorted and unique.
     members: Arc<[Arc<str>]>,
     digest: Digest,
+    is_too_large: bool,
     past: VecDeque<Snapshot>,
     gone: Option<Box<Tombstone>>,
     /// The set's version when the current root was published, if it has changed since.
     with_root: Option<u64>,
     /// The updates that batches have used since the last change.
-    encoded: Vec<EncodedUpdate>,
+    encoded: RefCell<Vec<EncodedUpdate>>,
 }
 
 impl MemberSet {
@@ -74,9 +71,14 @@ impl MemberSet {
         &self.name
     }
 
-    /// Returns the set's ID, which is the same on every stream of the fleet.
+    /// Returns the set's ID, which is the same on every stream. It is reused once the tombstone is evicted.
     pub fn id(&self) -> u32 {
         self.id
+    }
+
+    /// Returns the set's bucket in the digest tree.
+    pub fn bucket(&self) -> u8 {
+        self.bucket
     }
 
     /// Returns the member version of the last change.
@@ -92,15 +94,6 @@ impl MemberSet {
     /// Returns the digest of name and members.
     pub fn digest(&self) -> Digest {
         self.digest
-    }
-
-    /// Returns whether the full set fits into one message and within the agent's limits.
-    pub fn fits(&self) -> bool {
-        // Each member has a tag and a length of at most three bytes before it.
-        let length: usize = self.members.iter().map(|member| member.len() + 4).sum();
-        let members =
-            self.members.len() <= limits::MEMBERS && self.members.iter().all(|member| member.len() <= limits::MEMBER);
-        members && length <= limits::CONTENT
     }
 
     /// Returns the tombstone if the set was deleted.
@@ -119,6 +112,14 @@ impl MemberSet {
         let past = self.past.iter().rev().find(|past| past.version <= version)?;
         Some((past.version, past.delta.get_or_init(|| difference(past, &self.members).map(Arc::new)).as_ref()?))
     }
+}
+
+/// Returns whether a full set exceeds one message or the agent's limits.
+fn is_too_large(members: &[Arc<str>]) -> bool {
+    // Each member has a tag and a length of at most three bytes before it.
+    let length: usize = members.iter().map(|member| member.len() + 4).sum();
+    let has_long_member = members.iter().any(|member| member.len() > limits::MEMBER);
+    members.len() > limits::MEMBERS || has_long_member || length > limits::CONTENT
 }
 
 /// Walks both sorted lists once.
@@ -148,7 +149,7 @@ fn difference(past: &Snapshot, now: &[Arc<str>]) -> Option<SetDelta> {
 /// All member sets of a fleet.
 #[derive(Default)]
 pub struct MemberSets {
-    /// The other fields refer to a set by its slot in this vector, so that sessions need no lookup by name.
+    /// The other fields refer to a set by its slot in this vector, which is also its ID.
     sets: Vec<MemberSet>,
     by_name: BTreeMap<Arc<str>, usize>,
     /// The slots of evicted tombstones.
@@ -165,12 +166,10 @@ pub struct MemberSets {
     at_root: u64,
     /// Sets that have [`MemberSet::with_root`].
     moved: Vec<usize>,
-    next_id: u32,
     tombstones: BTreeMap<u64, usize>,
     /// Tombstones up to this version have been evicted.
     forgotten: u64,
-    /// The batches that lead to the current version, newest first.
-    batches: VecDeque<Arc<MemberBatch>>,
+    pub(super) sizes: Sizes,
 }
 
 impl MemberSets {
@@ -206,15 +205,16 @@ impl MemberSets {
                         delta: OnceLock::new(),
                     };
                     set.past.push_back(past);
-                    if set.past.len() > PAST {
+                    if set.past.len() > self.sizes.set_states {
                         set.past.pop_front();
                     }
                     set.past.iter_mut().for_each(|past| past.delta = OnceLock::new());
                 }
                 set.version = version;
+                set.is_too_large = is_too_large(&members);
                 set.members = members;
                 set.digest = digest;
-                set.encoded.clear();
+                set.encoded.get_mut().clear();
                 slot
             }
             None => self.insert(&name, version, members, digest),
@@ -227,19 +227,20 @@ impl MemberSets {
 
     /// Stores a new set and returns its slot.
     fn insert(&mut self, name: &Arc<str>, version: u64, members: Arc<[Arc<str>]>, digest: Digest) -> usize {
+        let slot = self.free.pop().unwrap_or(self.sets.len());
         let set = MemberSet {
             name: Arc::clone(name),
-            id: self.next_id,
+            id: slot as u32,
+            bucket: name.bucket_number(),
+            is_too_large: is_too_large(&members),
             version,
             members,
             digest,
             past: VecDeque::new(),
             gone: None,
             with_root: None,
-            encoded: Vec::new(),
+            encoded: RefCell::default(),
         };
-        self.next_id += 1;
-        let slot = self.free.pop().unwrap_or(self.sets.len());
         match self.sets.get_mut(slot) {
             Some(evicted) => *evicted = set,
             None => self.sets.push(set),
@@ -260,16 +261,16 @@ impl MemberSets {
             self.by_version.remove(&version);
         }
         set.gone = Some(Box::new(Tombstone { after: serial, last_version: set.version, last_digest: set.digest }));
-        set.past.clear();
-        set.encoded = Vec::new();
-        set.members = Arc::new([]);
+        set.past = VecDeque::new();
+        set.encoded = RefCell::default();
+        set.members = Arc::default();
         set.version = version;
         self.version = version;
         self.by_version.insert(version, slot);
         self.tombstones.insert(version, slot);
         self.tree.remove(&name);
         self.root = None;
-        if self.tombstones.len() > TOMBSTONES
+        if self.tombstones.len() > self.sizes.tombstones
             && let Some((version, slot)) = self.tombstones.pop_first()
         {
             self.by_version.remove(&version);
@@ -282,7 +283,6 @@ impl MemberSets {
     /// Finishes a publication and computes the root. If the configuration did not change, new tombstones are moved back
     /// to the current serial.
     pub(super) fn settle(&mut self, serial: u64) {
-        self.batches.clear();
         for slot in self.tombstones.values().rev() {
             match &mut self.sets[*slot].gone {
                 Some(gone) if gone.after > serial => gone.after = serial,
@@ -291,11 +291,11 @@ impl MemberSets {
         }
         if self.root.is_none() {
             let root = *self.root.insert(self.tree.root());
-            if self.roots.len() == ROOTS {
+            if self.roots.len() >= self.sizes.member_roots {
                 self.roots.pop_front();
             }
             self.roots.push_back((root, self.version));
-            self.buckets.record(self.tree.bucket_digests(), self.version);
+            self.buckets.record(self.tree.bucket_digests(), self.version, self.sizes.bucket_digests);
         }
     }
 
@@ -356,9 +356,14 @@ impl MemberSets {
         self.by_name.iter().map(|(name, slot)| (name, &self.sets[*slot])).filter(|(_, set)| set.gone.is_none())
     }
 
-    /// Returns the first change after version `cursor`.
-    pub fn next_after(&self, cursor: u64) -> Option<(u64, &MemberSet)> {
-        self.by_version.range(cursor + 1..).next().map(|(version, slot)| (*version, &self.sets[*slot]))
+    /// Returns all sets, including deleted ones, indexed by their IDs.
+    pub fn by_id(&self) -> &[MemberSet] {
+        &self.sets
+    }
+
+    /// Iterates over the changes after version `cursor`, oldest first.
+    pub fn changes_after(&self, cursor: u64) -> impl Iterator<Item = (u64, &MemberSet)> {
+        self.by_version.range(cursor + 1..).map(|(version, slot)| (*version, &self.sets[*slot]))
     }
 
     /// Returns whether all changes after version `cursor` are still known.
@@ -382,16 +387,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_set_takes_the_slot_of_an_evicted_tombstone_but_not_its_id() {
-        let mut sets = MemberSets::default();
-        for name in (0..=TOMBSTONES).map(|number| Arc::<str>::from(number.to_string())) {
+    fn ids_stay_bounded_while_sets_come_and_go() {
+        let mut sets = MemberSets { sizes: Sizes { tombstones: 10, ..Sizes::default() }, ..MemberSets::default() };
+        for name in (0..100).map(|number| Arc::<str>::from(number.to_string())) {
             sets.set(Arc::clone(&name), Some([].into()), 1);
+            assert_eq!(sets.by_id()[sets.get(&name).unwrap().id() as usize].name(), &name);
             sets.set(name, None, 1);
         }
-        let before = sets.version();
-        sets.set("new".into(), Some([].into()), 1);
-        assert!(sets.get("0").is_none() && sets.sets.len() == TOMBSTONES + 1);
-        let (_, set) = sets.next_after(before).unwrap();
-        assert_eq!((&**set.name(), set.id() as usize, sets.iter().count()), ("new", TOMBSTONES + 1, 1));
+        assert!(sets.get("89").is_none() && sets.get("90").is_some());
+        assert_eq!(sets.by_id().len(), 11);
     }
 }

@@ -23,12 +23,13 @@ use proxy_api::digest::{Buckets, leaf};
 use proxy_api::{Digest, Key, Tree};
 
 use crate::Version;
+use crate::limits::Sizes;
 use crate::secret::Secret;
 
 pub use admission::{Admission, Admitted};
 pub use frames::Frames;
 pub use gate::Gate;
-pub use members::{MemberBatch, MemberSet, MemberSets, SetDelta, Tombstone, UpdateSize};
+pub use members::{MemberSet, MemberSets, SetDelta, Tombstone, UpdateSize};
 pub use refusals::{Refusals, Retry};
 pub use snapshots::Desired;
 
@@ -118,6 +119,7 @@ pub struct Fleet {
     pub(crate) gate: Gate,
     snapshots: Snapshots,
     sampled: BTreeSet<Arc<str>>,
+    pub(crate) sizes: Sizes,
 }
 
 /// Maximum number of agents whose rejections are remembered.
@@ -147,12 +149,20 @@ impl Fleet {
             gate: Gate::default(),
             snapshots: Snapshots::default(),
             sampled: BTreeSet::new(),
+            sizes: Sizes::default(),
         }
     }
 
     /// Sets the admission limit, which several fleets may share.
     pub fn with_admission(mut self, admission: Arc<Admission>) -> Fleet {
         self.admission = admission;
+        self
+    }
+
+    /// Replaces the default sizes. Call this before the first publication.
+    pub fn with_sizes(mut self, sizes: Sizes) -> Fleet {
+        self.sizes = sizes;
+        self.members.sizes = sizes;
         self
     }
 
@@ -217,7 +227,7 @@ impl Fleet {
             }
         }
         if root != self.root || self.serial == 0 {
-            self.history.push(serial, root, changed);
+            self.history.push(serial, root, changed, &self.sizes);
             self.serial = serial;
             self.root = root;
             self.cache.clear();
@@ -315,17 +325,6 @@ impl Fleet {
     /// Returns the member sets.
     pub fn members(&self) -> &MemberSets {
         &self.members
-    }
-
-    /// Returns all updates for an agent that has exactly the sets of member version `from`. Returns `None` if there
-    /// are none, if they do not fit into one batch, or if a set was deleted or is too large, which sessions must track.
-    pub fn member_batch(
-        &mut self,
-        from: u64,
-        max_updates: usize,
-        is_announced: impl Fn(u32) -> bool,
-    ) -> Option<Arc<MemberBatch>> {
-        self.members.batch(from, max_updates, is_announced)
     }
 
     /// Returns the digests of the 256 member buckets.

@@ -11,9 +11,6 @@ use super::{Fleet, Gate, Resource};
 use crate::Version;
 use crate::secret::Secret;
 
-/// Maximum number of deleted member sets that snapshots keep. Beyond that, the snapshots are dropped.
-const DELETED_SETS: usize = 65_536;
-
 /// A configuration that an agent should have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Desired {
@@ -137,7 +134,7 @@ impl Fleet {
 
     /// Drops the unneeded snapshots and deletes their member sets. Returns whether there were any such sets.
     pub(super) fn prune_snapshots(&mut self) -> bool {
-        if self.snapshots.deleted_sets.len() > DELETED_SETS {
+        if self.snapshots.deleted_sets.len() > self.sizes.snapshot_sets {
             self.gate.withdraw_before(self.serial);
         }
         let Snapshots { by_serial, deleted_sets } = &mut self.snapshots;

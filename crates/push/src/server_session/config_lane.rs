@@ -36,7 +36,8 @@ struct Transfer {
     /// Chunks of the secrets that the agent requested.
     blobs: VecDeque<Bytes>,
     sent: u64,
-    requested: bool,
+    /// The number of secrets that the agent has requested.
+    requested: usize,
 }
 
 #[derive(Debug)]
@@ -279,7 +280,7 @@ impl ConfigLane {
             applying_until: 0,
             blobs: VecDeque::new(),
             sent: whole.as_ref().map_or(0, |whole| whole.len() as u64),
-            requested: false,
+            requested: 0,
             frames,
         };
         let begin = Begin {
@@ -379,14 +380,16 @@ impl ConfigLane {
         if flight.transfer != transfer {
             return Ok(());
         }
-        if flight.requested || !flight.committed {
+        let is_duplicate = flight.requested > 0 && flight.requested + digests.len() > flight.frames.secrets();
+        if is_duplicate || !flight.committed {
             return Err(ProtocolError("duplicate BlobRequest, or BlobRequest before Commit"));
         }
         match flight.frames.blobs(digests) {
             Ok(blobs) => {
-                flight.requested = true;
+                // An empty request counts too, because each one restarts the timeout.
+                flight.requested += digests.len().max(1);
                 flight.committed = false;
-                flight.blobs = blobs.into_iter().flat_map(split).collect();
+                flight.blobs = blobs.into();
             }
             Err(_) => {
                 // The secret is unknown or not referenced by this transfer, so send none.
@@ -413,13 +416,6 @@ impl ConfigLane {
             self.start_resync();
         }
     }
-}
-
-fn split(blob: Bytes) -> Vec<Bytes> {
-    (0..blob.len())
-        .step_by(limits::SENT_CHUNK)
-        .map(|at| blob.slice(at..(at + limits::SENT_CHUNK).min(blob.len())))
-        .collect()
 }
 
 impl Transfer {

@@ -1,12 +1,12 @@
 //! Handles Hello: negotiates the protocol, checks epoch and admission, then sends Welcome.
 
 use proto::v1::controller_message::Message as ToAgent;
-use proto::v1::{Hello, NotLeader, RetryAfter, Unsupported, Welcome};
+use proto::v1::{Hello, NotLeader, Unsupported, Welcome};
 use proxy_api::Digest;
 
 use super::config_lane::ConfigLane;
 use super::member_lane::MemberLane;
-use super::{BUSY, Event, HelloFacts, Lanes, OTHER_PROTOCOL, Permit, Phase, Role, ServerSession, target};
+use super::{Event, HelloFacts, Lanes, OTHER_PROTOCOL, Permit, Phase, Role, ServerSession, target};
 use crate::Version;
 use crate::fleet::Fleet;
 use crate::limits;
@@ -54,11 +54,12 @@ impl ServerSession {
         let base = facts.applied.map_or(fleet.empty_root(), |(_, root)| root);
         let mut config = ConfigLane::new(self.agent.uid.clone(), facts.scalwsd_version.clone(), facts.applied, base);
         config.is_proxy_down = facts.scalwsd_state == "down";
-        let members = MemberLane::new(facts.member_root, fleet, self.protocol >= limits::BATCH_PROTOCOL);
-        self.lanes = Some(Lanes { config, members, reported: None });
+        let is_cold = facts.applied.is_none();
+        let members = MemberLane::new(facts.member_root, fleet, is_cold);
+        self.lanes = Some(Lanes { config, members, is_cold, reported: None });
     }
 
-    /// Welcomes the agent if its epoch is acceptable and admission control allows it.
+    /// Welcomes the agent if its epoch is acceptable.
     pub(super) fn try_welcome(&mut self, now: u64, fleet: &mut Fleet) {
         let Some(facts) = self.hello.clone() else { return };
         // A later ACK on this stream supersedes Hello.
@@ -85,27 +86,36 @@ impl ServerSession {
         if !self.welcomed {
             self.make_lanes(fleet);
             self.quarantine(&facts.quarantined, fleet);
-        }
-        let base_known = self.lanes.as_ref().is_some_and(|lanes| lanes.config.base_is_known(fleet));
-        let cold = facts.applied.is_none();
-        if self.permit.is_none() && (cold || !base_known) {
-            let until = now.saturating_add(limits::PUSH_MS);
-            self.permit =
-                fleet.admission().admit(cold).map(|admitted| Permit { _admitted: admitted, until, used: false });
-            if self.permit.is_none() {
-                let ms = self.retry_delay_ms(now);
-                return self.go_away(ToAgent::RetryAfter(RetryAfter { ms }), BUSY);
+
+            if self.lanes.as_ref().is_some_and(|lanes| lanes.is_cold || !lanes.config.base_is_known(fleet)) {
+                self.request_permit(now, fleet);
             }
         }
         self.phase = Phase::Welcome;
     }
 
-    /// Returns a pseudorandom delay of 200 to 2,000 ms, derived from the agent and the time.
-    fn retry_delay_ms(&self, now: u64) -> u32 {
+    /// Takes the permit for a full sync, or schedules the next request. The stream stays open meanwhile.
+    pub(super) fn request_permit(&mut self, now: u64, fleet: &Fleet) {
+        let is_cold = self.lanes.as_ref().is_some_and(|lanes| lanes.is_cold);
+        if let Some(admitted) = fleet.admission().admit(is_cold) {
+            let until = now.saturating_add(limits::PUSH_MS);
+            self.permit = Some(Permit { _admitted: admitted, until, used: false });
+            self.permit_retry = None;
+            return;
+        }
+
+        if self.permit_retry.is_none() {
+            self.events.push(Event::AwaitsPermit);
+        }
+        self.permit_retry = Some(now.saturating_add(self.retry_delay_ms(now)));
+    }
+
+    /// Returns a pseudorandom delay of 100 to 1,000 ms, derived from the agent and the time.
+    fn retry_delay_ms(&self, now: u64) -> u64 {
         let mut seed = self.agent.uid.as_bytes().to_vec();
         seed.extend_from_slice(&now.to_le_bytes());
         let Digest(bytes) = Digest::of(&seed);
-        200 + u32::from(u16::from_le_bytes([bytes[0], bytes[1]])) % 1_800
+        100 + u64::from(u16::from_le_bytes([bytes[0], bytes[1]])) % 900
     }
 
     pub(super) fn welcome(&mut self, now: u64, fleet: &mut Fleet) -> ToAgent {

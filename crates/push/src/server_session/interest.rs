@@ -16,6 +16,9 @@ impl ServerSession {
     /// step.
     pub fn interest(&self) -> Interest {
         match (&self.phase, &self.lanes) {
+            (Phase::Live, Some(lanes)) if self.permit_retry.is_some() => {
+                Interest { configuration: false, members: !lanes.is_cold && !lanes.members.awaits_ack() }
+            }
             (Phase::Live, Some(lanes)) => {
                 Interest { configuration: lanes.config.is_idle(), members: !lanes.members.awaits_ack() }
             }

@@ -74,8 +74,7 @@ impl ServerSession {
                     items: frames.items(),
                 });
             }
-            ToAgent::Members(_) | ToAgent::MembersBatch(_) => self.lanes.as_ref()?.members.last_size(),
-            ToAgent::Drop(_) => UpdateSize::default(),
+            ToAgent::MembersBatch(_) => self.lanes.as_ref()?.members.last_size(),
             _ => return None,
         };
         let bytes = prost::Message::encoded_len(message) as u64;

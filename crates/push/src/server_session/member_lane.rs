@@ -1,23 +1,24 @@
 //! Tracks which member sets an agent has and sends it updates.
 
 mod batch;
+mod id_set;
 mod resync;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use proto::v1::controller_message::Message;
-use proto::v1::{Drop, Members, SendMemberBuckets, SendMemberSets};
+use proto::v1::{MembersBatch, SendMemberBuckets, SendMemberSets};
 use proxy_api::Digest;
 
-use crate::fleet::{Fleet, MemberSet, UpdateSize};
+use self::id_set::IdSet;
+use crate::fleet::{Fleet, UpdateSize};
 use crate::limits;
 use crate::wire::{self, ProtocolError};
 
 /// Timeout after which a request for buckets or sets is repeated.
 const REQUEST_RETRY_MS: u64 = 10_000;
-/// Maximum number of sent versions to track until the stream catches up.
-const RECENT: usize = 4_096;
 /// Collections with a larger capacity are freed when they become empty.
 const RETAINED_CAPACITY: usize = 16;
 
@@ -32,8 +33,8 @@ enum Baseline {
     AwaitingBuckets(u64),
     /// The sets in these differing buckets must be requested.
     NeedSets(Vec<u8>),
-    /// The requested buckets, the sets received so far and the retry time.
-    AwaitingSets(Vec<u8>, BTreeMap<Arc<str>, Digest>, u64),
+    /// The requested buckets, the listed sets that are current, and the retry time.
+    AwaitingSets(Vec<u8>, IdSet, u64),
 }
 
 /// A set to drop once the agent runs a configuration that does not reference it.
@@ -45,27 +46,34 @@ struct PendingDrop {
     digest: Option<Digest>,
 }
 
-/// Every set with a version up to `cursor` was sent or already present, so no state is kept per set.
+/// An unacknowledged batch.
+#[derive(Debug)]
+struct SentBatch {
+    last_seq: u64,
+    bytes: usize,
+    /// The member version that the agent has after it, if nothing else was pending.
+    completes: Option<u64>,
+}
+
+/// Every set with a version up to `cursor` was sent, is already present, or is in `initial` or `resend`.
 #[derive(Debug)]
 pub(super) struct MemberLane {
     seq: u64,
-    acked: u64,
     cursor: u64,
     /// Whether the agent had no sets when the stream opened.
     began_empty: bool,
     baseline: Baseline,
-    announced: Announced,
-    /// The member version at which the lane last caught up. It is the delta base for sets not in `recent`, or `None` if
-    /// `recent` overflowed.
+    /// The IDs whose names were sent on this stream.
+    announced: IdSet,
+    /// The member version at which the lane last caught up. It is the delta base for sets not in `sent`, or `None` if
+    /// `sent` overflowed.
     caught_up: Option<u64>,
     /// The versions sent since then, by set ID.
-    recent: HashMap<u32, u64>,
-    /// Versions that were sent before the cursor reached them, by set ID.
-    ahead: HashMap<u32, u64>,
-    /// Sets to send in full even if unchanged.
-    resend: BTreeSet<Arc<str>>,
-    /// Sets to send in full when the cursor reaches them.
-    whole: BTreeSet<Arc<str>>,
+    sent: BTreeMap<u32, u64>,
+    /// The IDs that a new agent has yet to get. Later changes cannot add to them.
+    initial: Range<u32>,
+    /// The IDs of other sets to send in full even if unchanged.
+    resend: BTreeSet<u32>,
     drops: BTreeMap<Arc<str>, PendingDrop>,
     /// Sets that the agent rejected. They are not resent until they change.
     refused: BTreeMap<Arc<str>, Digest>,
@@ -73,10 +81,9 @@ pub(super) struct MemberLane {
     refusal_reported: bool,
     /// Oversized sets that have not been reported yet.
     too_large: Vec<Arc<str>>,
-    /// Unacknowledged messages, each with the member version that it completes.
-    in_flight: VecDeque<(u64, Option<u64>)>,
-    /// Whether the agent supports `MembersBatch`.
-    batches: bool,
+    in_flight: VecDeque<SentBatch>,
+    /// See [`limits::MEMBER_WINDOW`].
+    window: usize,
     /// Whether changes accumulate until all updates are acknowledged. The batch size thus follows the load.
     paused: bool,
     /// The size of the last message.
@@ -84,11 +91,12 @@ pub(super) struct MemberLane {
 }
 
 impl MemberLane {
-    pub(super) fn new(agent_root: Digest, fleet: &Fleet, batches: bool) -> MemberLane {
+    /// An agent without a configuration (`is_cold`) gets every set, whatever it already has.
+    pub(super) fn new(agent_root: Digest, fleet: &Fleet, is_cold: bool) -> MemberLane {
         let sets = fleet.members();
         let began_empty = agent_root == proxy_api::MemberTree::default().root();
-        let (cursor, baseline) = if began_empty && agent_root != sets.root() {
-            (0, Baseline::Known)
+        let (cursor, baseline) = if began_empty {
+            (sets.version(), Baseline::Known)
         } else if let Some(version) = sets.version_of(agent_root) {
             (version, Baseline::Known)
         } else {
@@ -96,22 +104,20 @@ impl MemberLane {
         };
         MemberLane {
             seq: 0,
-            acked: 0,
             cursor,
             began_empty,
             baseline,
-            announced: Announced::default(),
+            announced: IdSet::default(),
             caught_up: Some(cursor),
-            recent: HashMap::new(),
-            ahead: HashMap::new(),
+            sent: BTreeMap::new(),
+            initial: if began_empty || is_cold { 0..sets.by_id().len() as u32 } else { 0..0 },
             resend: BTreeSet::new(),
-            whole: BTreeSet::new(),
             drops: BTreeMap::new(),
             refused: BTreeMap::new(),
             refusal_reported: false,
             too_large: Vec::new(),
             in_flight: VecDeque::new(),
-            batches,
+            window: fleet.sizes.member_window,
             paused: false,
             last_size: UpdateSize::default(),
         }
@@ -127,13 +133,19 @@ impl MemberLane {
 
     /// Returns whether all changes up to this member version were sent.
     pub(super) fn sent_up_to(&self, version: u64) -> bool {
-        matches!(self.baseline, Baseline::Known) && self.cursor >= version && self.resend.is_empty()
+        let has_sent_full_sets = self.has_sent_initial() && self.resend.is_empty();
+        matches!(self.baseline, Baseline::Known) && self.cursor >= version && has_sent_full_sets
+    }
+
+    /// Returns whether a new agent was sent every set that existed when it connected, except oversized ones.
+    pub(super) fn has_sent_initial(&self) -> bool {
+        self.initial.is_empty()
     }
 
     /// Returns the fleet's member version if nothing remains to be sent.
     fn complete(&self, fleet: &Fleet) -> Option<u64> {
         let version = fleet.members().version();
-        let settled = self.sent_up_to(version) && self.whole.is_empty() && self.drops.is_empty();
+        let settled = self.sent_up_to(version) && self.drops.is_empty();
         settled.then_some(version)
     }
 
@@ -145,7 +157,7 @@ impl MemberLane {
     /// Returns the agent's member root after all sent messages, if it can be predicted.
     pub(super) fn expected_root(&self, fleet: &Fleet) -> Option<Digest> {
         let sets = fleet.members();
-        if !self.sent_up_to(sets.version()) || !self.whole.is_empty() || !self.refused.is_empty() {
+        if !self.sent_up_to(sets.version()) || !self.refused.is_empty() {
             return None;
         }
         if self.drops.is_empty() {
@@ -165,7 +177,7 @@ impl MemberLane {
 
     /// Returns the next message. `applied` is the oldest serial that the agent may be running or loading.
     /// `urgent` overrides a pause.
-    pub(super) fn poll(&mut self, now: u64, fleet: &mut Fleet, applied: Option<u64>, urgent: bool) -> Option<Message> {
+    pub(super) fn poll(&mut self, now: u64, fleet: &Fleet, applied: Option<u64>, urgent: bool) -> Option<Message> {
         if !fleet.members().remembers(self.cursor) {
             self.start_resync(fleet);
         }
@@ -176,7 +188,7 @@ impl MemberLane {
             {
                 let buckets = buckets.clone();
                 let message = SendMemberSets { buckets: buckets.clone().into() };
-                self.baseline = Baseline::AwaitingSets(buckets, BTreeMap::new(), now + REQUEST_RETRY_MS);
+                self.baseline = Baseline::AwaitingSets(buckets, IdSet::default(), now + REQUEST_RETRY_MS);
                 return Some(Message::SendMemberSets(message));
             }
             _ => {}
@@ -184,20 +196,18 @@ impl MemberLane {
         if self.is_full() || self.paused && !urgent {
             return None;
         }
-        let message = match self.drop_next(fleet, applied) {
-            Some(drop) => Some(drop),
-            None if self.batches => self.next_batch(fleet),
-            None => self.next_update(fleet).inspect(|one| self.last_size = UpdateSize::of(one)).map(Message::Members),
-        };
-        match message {
-            Some(_) => self.in_flight.push_back((self.seq, self.complete(fleet))),
-            None => self.paused = self.batches && self.acked < self.seq,
-        }
-        message
-    }
 
-    fn next_update(&mut self, fleet: &Fleet) -> Option<Members> {
-        self.resend_next(fleet).or_else(|| self.changed_next(fleet))
+        let batch = self.next_batch(fleet, applied);
+        if batch.updates == 0 {
+            self.paused = !self.in_flight.is_empty();
+            return None;
+        }
+        let seq = self.seq + 1;
+        self.seq += batch.updates;
+        self.last_size = batch.size;
+        let completes = self.complete(fleet);
+        self.in_flight.push_back(SentBatch { last_seq: self.seq, bytes: batch.encoded.len(), completes });
+        Some(Message::MembersBatch(MembersBatch { epoch: fleet.epoch(), seq, updates: batch.encoded.into() }))
     }
 
     /// Returns whether a change of a set would have to wait for an ACK.
@@ -211,7 +221,7 @@ impl MemberLane {
 
     /// Returns whether the window of unacknowledged updates is full.
     fn is_full(&self) -> bool {
-        self.seq - self.acked >= limits::MEMBER_WINDOW
+        self.in_flight.iter().map(|batch| batch.bytes).sum::<usize>() >= self.window
     }
 
     fn request_buckets(&mut self, now: u64) -> Message {
@@ -224,123 +234,21 @@ impl MemberLane {
         self.cursor = fleet.members().version();
         self.mark_caught_up();
         self.baseline = Baseline::NeedBuckets;
-        self.whole.clear();
-        self.ahead.clear();
+        // Any set may have been deleted, and its ID reused.
+        self.announced = IdSet::default();
+        self.refused.clear();
         self.began_empty = false;
-    }
-
-    fn drop_next(&mut self, fleet: &Fleet, applied: Option<u64>) -> Option<Message> {
-        // A recreated set is not dropped. It is sent in full when the cursor reaches it.
-        // If it was deleted again meanwhile, that deletion must have been applied too.
-        let is_unused = |name: &str, applied| {
-            fleet.members().get(name).is_none_or(|set| set.gone().is_some_and(|gone| applied >= gone.after))
-        };
-        let due = |(name, drop): &(&Arc<str>, &PendingDrop)| {
-            applied.is_some_and(|applied| applied >= drop.after && is_unused(name, applied))
-        };
-        let name = Arc::clone(self.drops.iter().find(due)?.0);
-        self.drops.remove(&name);
-        self.seq += 1;
-        Some(Message::Drop(Drop { epoch: fleet.epoch(), seq: self.seq, set_name: name.to_string() }))
-    }
-
-    fn resend_next(&mut self, fleet: &Fleet) -> Option<Members> {
-        while let Some(name) = self.resend.pop_first() {
-            match fleet.members().get(&name) {
-                Some(set) if set.gone().is_some() => {}
-                // The cursor will reach this set later.
-                Some(set) if set.version() > self.cursor => {
-                    self.whole.insert(name);
-                }
-                Some(set) if self.refused.get(&name) == Some(&set.digest()) => {}
-                Some(set) => {
-                    if let Some(message) = self.send(fleet, set, false) {
-                        return Some(message);
-                    }
-                }
-                None => {}
-            }
-        }
-        None
-    }
-
-    fn changed_next(&mut self, fleet: &Fleet) -> Option<Members> {
-        while let Some((version, set)) = fleet.members().next_after(self.cursor) {
-            let before = std::mem::replace(&mut self.cursor, version);
-            let name = set.name();
-            if let Some(gone) = set.gone() {
-                self.whole.remove(name);
-                self.resend.remove(name);
-                self.refused.remove(name);
-                let never_had = self.began_empty && !self.announced.contains(set.id());
-                if !never_had {
-                    let known = matches!(self.baseline, Baseline::Known) && gone.last_version <= before;
-                    let digest = known.then_some(gone.last_digest);
-                    self.drops.insert(Arc::clone(name), PendingDrop { after: gone.after, digest });
-                }
-                continue;
-            }
-            if version < set.version() {
-                self.ahead.insert(set.id(), set.version());
-            } else if self.ahead.remove(&set.id()) == Some(version)
-                && !self.whole.contains(name)
-                && !self.resend.contains(name)
-            {
-                continue;
-            }
-            let dropped = self.drops.remove(name).is_some();
-            let whole = self.whole.remove(name) | self.resend.remove(name) | self.refused.remove(name).is_some();
-            let based = matches!(self.baseline, Baseline::Known) && !whole && !dropped;
-            if let Some(message) = self.send(fleet, set, based) {
-                return Some(message);
-            }
-        }
-        self.mark_caught_up();
-        None
     }
 
     /// Records that the cursor has reached the latest version.
     fn mark_caught_up(&mut self) {
         self.caught_up = Some(self.cursor);
-        if self.recent.capacity() > RETAINED_CAPACITY {
-            self.recent = HashMap::new();
-        }
-        self.recent.clear();
-    }
-
-    /// Records the version being sent and returns the agent's previous version, if known.
-    fn record_sent(&mut self, id: u32, version: u64) -> Option<u64> {
-        if self.caught_up == Some(0) {
-            // The initial sync of an empty agent sends full sets and needs no tracking.
-            return None;
-        }
-        let before = self.recent.get(&id).copied().or(self.caught_up);
-        if self.recent.len() >= RECENT && !self.recent.contains_key(&id) {
-            self.caught_up = None;
-        } else {
-            self.recent.insert(id, version);
-        }
-        before
+        self.sent.clear();
     }
 
     /// Returns the sets found to be oversized since the last call. The agent keeps their old members.
     pub(super) fn take_too_large(&mut self) -> Vec<Arc<str>> {
         std::mem::take(&mut self.too_large)
-    }
-
-    /// Builds the message for a set, or returns `None` if it is too large. `based` allows a delta.
-    fn send(&mut self, fleet: &Fleet, set: &MemberSet, based: bool) -> Option<Members> {
-        if !set.fits() {
-            self.refused.insert(Arc::clone(set.name()), set.digest());
-            self.refusal_reported = true;
-            self.too_large.push(Arc::clone(set.name()));
-            return None;
-        }
-        self.seq += 1;
-        let first = self.announced.insert(set.id());
-        let sent = self.record_sent(set.id(), set.version());
-        let before = if based { sent } else { None };
-        Some(Members { epoch: fleet.epoch(), seq: self.seq, ..set.update(before, first) })
     }
 
     /// Handles a cumulative ACK. Returns the member version that it completes, if any.
@@ -349,24 +257,23 @@ impl MemberLane {
             return Err(ProtocolError("ACK for a member message that was not sent"));
         }
         let mut complete = None;
-        while let Some((number, version)) = self.in_flight.front()
-            && *number <= seq
+        while let Some(batch) = self.in_flight.front()
+            && batch.last_seq <= seq
         {
-            complete = version.or(complete);
+            complete = batch.completes.or(complete);
             self.in_flight.pop_front();
         }
         if self.in_flight.is_empty() && self.in_flight.capacity() > RETAINED_CAPACITY {
             self.in_flight = VecDeque::new();
         }
-        self.acked = self.acked.max(seq);
-        self.paused &= self.acked < self.seq;
+        self.paused &= !self.in_flight.is_empty();
         Ok(complete)
     }
 
     /// Schedules a set to be sent in full.
-    pub(super) fn resync(&mut self, name: &str) -> Result<(), ProtocolError> {
+    pub(super) fn resync(&mut self, name: &str, fleet: &Fleet) -> Result<(), ProtocolError> {
         wire::name(name, limits::SET_NAME)?;
-        self.resend.insert(name.into());
+        self.resend.extend(fleet.members().get(name).map(|set| set.id()));
         Ok(())
     }
 
@@ -374,9 +281,9 @@ impl MemberLane {
     pub(super) fn refuse(&mut self, name: &str, fleet: &Fleet) -> Result<(), ProtocolError> {
         wire::name(name, limits::SET_NAME)?;
         self.refusal_reported = true;
+        let Some(set) = fleet.members().get(name).filter(|set| set.gone().is_none()) else { return Ok(()) };
         // A set that has changed since will be sent anyway.
-        if let Some(set) = fleet.members().get(name).filter(|set| set.version() <= self.cursor && set.gone().is_none())
-        {
+        if set.version() <= self.cursor || self.sent.get(&set.id()) == Some(&set.version()) {
             self.refused.insert(name.into(), set.digest());
         }
         Ok(())
@@ -386,26 +293,5 @@ impl MemberLane {
     pub(super) fn still_refused(&mut self) -> Option<Vec<Arc<str>>> {
         let notified = std::mem::replace(&mut self.refusal_reported, !self.refused.is_empty());
         notified.then(|| self.refused.keys().cloned().collect())
-    }
-}
-
-/// A bitmap of the set IDs whose names were sent on this stream.
-#[derive(Debug, Default)]
-struct Announced(Vec<u64>);
-
-impl Announced {
-    fn contains(&self, id: u32) -> bool {
-        self.0.get(id as usize / 64).is_some_and(|word| (word >> (id % 64)) & 1 == 1)
-    }
-
-    /// Returns whether the ID is new.
-    fn insert(&mut self, id: u32) -> bool {
-        let new = !self.contains(id);
-        let at = id as usize / 64;
-        if self.0.len() <= at {
-            self.0.resize(at + 1, 0);
-        }
-        self.0[at] |= 1 << (id % 64);
-        new
     }
 }

@@ -76,6 +76,8 @@ pub struct ServerSession {
     welcomed: bool,
     /// The permit for a full sync, released at the first ACK or NACK or when it expires.
     permit: Option<Permit>,
+    /// When to ask again, while the session waits for a permit.
+    permit_retry: Option<u64>,
     events: Vec<Event>,
 }
 
@@ -93,6 +95,8 @@ struct Permit {
 struct Lanes {
     config: ConfigLane,
     members: MemberLane,
+    /// Whether the agent had no configuration when it connected, and so was not ready.
+    is_cold: bool,
     /// The member version that was reported last.
     reported: Option<u64>,
 }
@@ -111,10 +115,11 @@ impl ServerSession {
             heartbeat_ms: limits::HEARTBEAT_MS,
             next_heartbeat: now.saturating_add(limits::HEARTBEAT_MS),
             heartbeat_waits: false,
-            members_first: true,
+            members_first: false,
             unsure_sent: false,
             welcomed: false,
             permit: None,
+            permit_retry: None,
             events: Vec::new(),
         }
     }
@@ -159,7 +164,12 @@ impl ServerSession {
             lanes.and_then(|lanes| [lanes.config.deadline(), lanes.members.deadline()].into_iter().flatten().min());
         let permit = self.permit.as_ref().map(|permit| permit.until);
         let heartbeat = if self.heartbeat_waits { self.latest_heartbeat() } else { self.next_heartbeat };
-        [Some(silence), Some(heartbeat), phase, lanes, permit].into_iter().flatten().min()
+        [Some(silence), Some(heartbeat), phase, lanes, permit, self.permit_retry].into_iter().flatten().min()
+    }
+
+    /// Extends the heartbeat timeout by a time for which the controller may not have read the agent's messages.
+    pub fn discount_delay(&mut self, now: u64, delay_ms: u64) {
+        self.last_received = self.last_received.saturating_add(delay_ms).min(now);
     }
 
     /// Processes one input and returns the resulting events.
@@ -208,6 +218,9 @@ impl ServerSession {
     }
 
     fn tick(&mut self, now: u64, fleet: &mut Fleet) {
+        if self.permit_retry.is_some_and(|at| now >= at) {
+            self.request_permit(now, fleet);
+        }
         self.permit.take_if(|permit| now >= permit.until);
         if now >= self.silent_at() && !matches!(self.phase, Phase::Hello(_)) {
             return self.close(Close::Silent);
@@ -281,7 +294,7 @@ impl ServerSession {
                 lanes.config.blob_request(request.transfer, &wire::digests(&request.digests, limits::BLOBS)?)
             }
             FromAgent::MembersAck(ack) => lanes.members.acknowledge(ack.seq).map(|done| self.report_members(done)),
-            FromAgent::MembersResync(resync) => lanes.members.resync(&resync.set_name),
+            FromAgent::MembersResync(resync) => lanes.members.resync(&resync.set_name, fleet),
             FromAgent::MembersRefused(refused) => {
                 lanes.members.refuse(&refused.set_name, fleet)?;
                 let MembersRefused { set_name: set, code, message, .. } = refused;
@@ -304,7 +317,8 @@ impl ServerSession {
                     wire::name(&set.name, limits::SET_NAME)?;
                     Ok((Arc::from(set.name), wire::digest(&set.digest)?))
                 };
-                lanes.members.sets(sets.into_iter().map(set).collect::<Result<_, _>>()?, last, fleet)
+                lanes.members.sets(sets.into_iter().map(set).collect::<Result<_, _>>()?, last, fleet);
+                Ok(())
             }
         }
     }
@@ -357,39 +371,57 @@ impl ServerSession {
         if now >= self.latest_heartbeat() {
             return self.heartbeat(now, Some(fleet));
         }
-        let lanes = self.lanes.as_mut()?;
-        for _ in 0..2 {
-            self.members_first = !self.members_first;
-            let message = if self.members_first {
-                let ready = lanes.members.sent_up_to(fleet.member_version_at_root());
-                let message = lanes.config.poll(now, fleet, ready, lanes.members.seq());
-                if let (Some(ToAgent::Begin(begin)), Some(permit)) = (&message, &mut self.permit)
-                    && !permit.used
-                {
-                    permit.used = true;
-                    permit.until = now.saturating_add(limits::push_deadline_ms(begin.bytes));
-                }
-                message
-            } else {
-                // A transfer that could begin does not wait for a member ACK.
-                let urgent = lanes.config.is_idle() && !lanes.members.sent_up_to(fleet.member_version_at_root());
-                let applied = lanes.config.serial_in_use(fleet);
-                let message = lanes.members.poll(now, fleet, applied, urgent);
-                for set in lanes.members.take_too_large() {
-                    let code = rejection::TOO_LARGE.to_owned();
-                    let message = "the member set exceeds the size limit".to_owned();
-                    self.events.push(Event::MembersRefused { set: set.to_string(), code, message });
-                }
-                message
-            };
-            if message.is_some() {
-                return message;
-            }
+
+        self.members_first = !self.members_first;
+        let mut message = if self.members_first { None } else { self.poll_config(now, fleet) };
+        // Even without a message, the member lane can end the wait of a configuration.
+        message = message.or_else(|| self.poll_members(now, fleet)).or_else(|| self.poll_config(now, fleet));
+        if message.is_some() {
+            return message;
         }
+
+        let lanes = self.lanes.as_ref()?;
         let current = lanes.members.current(fleet);
         self.heartbeat_waits = lanes.members.is_paused() && !lanes.members.sent_up_to(fleet.members().version());
         self.report_members(current);
         if self.heartbeat_waits { None } else { self.heartbeat(now, Some(fleet)) }
+    }
+
+    fn poll_config(&mut self, now: u64, fleet: &mut Fleet) -> Option<ToAgent> {
+        let lanes = self.lanes.as_mut()?;
+        // The first configuration makes a pod ready, so it waits for the endpoints without a timeout.
+        let lacks_endpoints = lanes.is_cold && !lanes.members.has_sent_initial();
+        if lacks_endpoints || self.permit_retry.is_some() {
+            return None;
+        }
+
+        let ready = lanes.members.sent_up_to(fleet.member_version_at_root());
+        let message = lanes.config.poll(now, fleet, ready, lanes.members.seq())?;
+        if let (ToAgent::Begin(begin), Some(permit)) = (&message, &mut self.permit)
+            && !permit.used
+        {
+            permit.used = true;
+            permit.until = now.saturating_add(limits::push_deadline_ms(begin.bytes));
+        }
+        Some(message)
+    }
+
+    fn poll_members(&mut self, now: u64, fleet: &Fleet) -> Option<ToAgent> {
+        let lanes = self.lanes.as_mut()?;
+        // A pod that serves needs its endpoints even while it waits for a permit.
+        if lanes.is_cold && self.permit_retry.is_some() {
+            return None;
+        }
+
+        // A transfer that could begin does not wait for a member ACK.
+        let urgent = lanes.config.is_idle() && !lanes.members.sent_up_to(fleet.member_version_at_root());
+        let message = lanes.members.poll(now, fleet, lanes.config.serial_in_use(fleet), urgent);
+        for set in lanes.members.take_too_large() {
+            let code = rejection::TOO_LARGE.to_owned();
+            let message = "the member set exceeds the size limit".to_owned();
+            self.events.push(Event::MembersRefused { set: set.to_string(), code, message });
+        }
+        message
     }
 
     fn heartbeat_on_the_wire(&self) -> u32 {

@@ -91,8 +91,8 @@ impl ServerSession {
             if reply.applying {
                 lanes.config.agent_applies(now);
             }
-            // The reply repeats the latest ACK, so that a pause cannot last forever.
-            if lanes.members.is_paused() {
+            // The reply repeats the latest ACK, so that the lane cannot wait for one forever.
+            if lanes.members.awaits_ack() {
                 lanes.members.acknowledge(reply.member_seq).map(|done| self.report_members(done))?;
             }
         }

@@ -85,6 +85,8 @@ pub enum Event {
     EpochRejected(u64),
     /// Welcome was sent.
     Welcomed,
+    /// The agent needs a full sync, and waits because too many others are in progress.
+    AwaitsPermit,
     /// Resources crashed `scalwsd`. Pushes are blocked until the controller replaces them with their claims only.
     Quarantined {
         /// The quarantined leaves.
@@ -158,8 +160,6 @@ pub enum Event {
 
 /// The [`Close::GoAway`] reason when there is no common protocol version.
 pub const OTHER_PROTOCOL: &str = "unsupported_protocol";
-/// The [`Close::GoAway`] reason when no admission permit is available.
-pub const BUSY: &str = "busy";
 
 /// The reason for which a session closed.
 #[derive(Clone, Debug, PartialEq, Eq)]

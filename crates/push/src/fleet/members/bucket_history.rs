@@ -9,9 +9,6 @@ use proxy_api::Digest;
 
 use crate::Prefix;
 
-/// Covers 80 s of 100 changes per second.
-const ENTRIES: usize = 8_192;
-
 #[derive(Default)]
 pub(super) struct BucketHistory {
     /// The digests at the latest publication.
@@ -24,10 +21,10 @@ pub(super) struct BucketHistory {
 
 impl BucketHistory {
     /// Records the digests of a publication.
-    pub(super) fn record(&mut self, digests: &[Digest], version: u64) {
+    pub(super) fn record(&mut self, digests: &[Digest], version: u64, capacity: usize) {
         for (number, (old, new)) in (0..=u8::MAX).zip(self.latest.iter().zip(digests)) {
             if old != new {
-                if self.earlier.len() == ENTRIES {
+                if self.earlier.len() >= capacity {
                     self.earlier.pop_front();
                 }
                 self.earlier.push_back((number, Prefix::of(old), self.version));

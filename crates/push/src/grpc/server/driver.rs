@@ -14,6 +14,7 @@ use tokio::time::{Instant, Sleep};
 use super::accept::ClientCertificate;
 use super::handler::{Lane, SessionHandler, Welcome};
 use super::rate_limit::MessageLimit;
+use super::read_delay::ReadDelay;
 use super::registry::{Registered, Sessions};
 use super::shared_fleet::{SharedFleet, Subscription};
 use super::signal::{CONNECTION, FLEET, REVOKED, STREAM, SUPERSEDED, TIMER, TURNS};
@@ -33,6 +34,7 @@ pub(super) struct Listener<H> {
     pub(super) handler: Arc<H>,
     pub(super) sessions: Arc<Sessions>,
     pub(super) ticket_keys: FleetKeys,
+    pub(super) read_delay: ReadDelay,
     /// The origin of the sessions' clock.
     pub(super) started: Instant,
 }
@@ -98,6 +100,8 @@ pub(super) struct Driver<H: SessionHandler> {
     throttled_until: Option<Instant>,
     /// The number of messages sent to the agent.
     sent: u64,
+    /// The part of the listener's read delay that the session knows of.
+    delay_ms: u64,
 }
 
 impl<H: SessionHandler> Driver<H> {
@@ -134,6 +138,7 @@ impl<H: SessionHandler> Driver<H> {
             rate_limit: MessageLimit::new(now),
             throttled_until: None,
             sent: 0,
+            delay_ms: listener.read_delay.total_ms(listener.now_ms()),
             listener,
             agent,
             context,
@@ -179,6 +184,7 @@ impl<H: SessionHandler> Driver<H> {
                 return Err(Close::Expired);
             }
             self.next_tick = now + TICK;
+            self.discount_delay();
             self.step(Input::Tick);
         }
         if ready != CONNECTION {
@@ -194,6 +200,13 @@ impl<H: SessionHandler> Driver<H> {
             return Err(Close::Gone);
         }
         Ok(())
+    }
+
+    fn discount_delay(&mut self) {
+        let now = self.listener.now_ms();
+        let added = self.listener.read_delay.total_ms(now).saturating_sub(self.delay_ms);
+        self.delay_ms += added;
+        self.state.session.discount_delay(now, added);
     }
 
     /// Reads from and writes to the socket until the connection closes. Further requests are dropped, which resets

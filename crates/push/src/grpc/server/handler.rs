@@ -86,7 +86,7 @@ impl Lane {
         match message.message {
             // Abort carries no configuration.
             Some(Message::Begin(_) | Message::Chunk(_) | Message::Commit(_)) => Lane::Configuration,
-            Some(Message::Members(_) | Message::MembersBatch(_) | Message::Drop(_)) => Lane::Members,
+            Some(Message::MembersBatch(_)) => Lane::Members,
             _ => Lane::Session,
         }
     }

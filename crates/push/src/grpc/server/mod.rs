@@ -6,6 +6,7 @@ mod driver;
 pub mod enroll;
 mod handler;
 mod rate_limit;
+mod read_delay;
 mod registry;
 mod shared_fleet;
 mod signal;
@@ -43,8 +44,14 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// A fatal error of a listener.
 #[derive(Debug, thiserror::Error)]
-#[error("the gRPC server failed: {0}")]
-pub struct ServeError(#[from] tonic::transport::Error);
+pub enum ServeError {
+    /// The enrollment server failed.
+    #[error("the gRPC server failed: {0}")]
+    Grpc(#[from] tonic::transport::Error),
+    /// The push server could not use a socket pair.
+    #[error("failed to measure the read delay: {0}")]
+    ReadDelay(std::io::Error),
+}
 
 /// Serves agents until `shutdown`.
 pub async fn serve<H: SessionHandler>(
@@ -57,7 +64,13 @@ pub async fn serve<H: SessionHandler>(
     let sessions = Arc::new(Sessions::default());
     let role = sessions.clone().watch_role(handler.role());
     let reauthorize = sessions.clone().reauthorize(Arc::clone(&handler));
-    let shared = Arc::new(Listener { handler, sessions, ticket_keys: Default::default(), started: Instant::now() });
+    let shared = Arc::new(Listener {
+        handler,
+        sessions,
+        ticket_keys: Default::default(),
+        read_delay: Default::default(),
+        started: Instant::now(),
+    });
     let (ready, mut connections) = mpsc::channel(64);
     let spawn = async {
         while let Some(Ok(connection)) = connections.recv().await {
@@ -68,6 +81,7 @@ pub async fn serve<H: SessionHandler>(
         () = accept(listener, tls, limits, ready) => Ok(()),
         () = spawn => Ok(()),
         () = shutdown => Ok(()),
+        Err(error) = shared.read_delay.measure() => Err(ServeError::ReadDelay(error)),
         never = role => match never {},
         never = reauthorize => match never {},
         never = shared.expire_ticket_keys() => match never {},

@@ -1,61 +1,129 @@
-//! Combines all pending member updates into one message.
+//! Fills a batch with the member updates that an agent lacks, from the encodings that the fleet has cached.
 
-use bytes::Bytes;
+use std::sync::Arc;
+
 use prost::Message as _;
-use proto::v1::controller_message::Message;
-use proto::v1::{Members, MembersBatch};
+use proto::v1::members::Content;
+use proto::v1::{Members, MembersDrop};
 
-use super::{Baseline, MemberLane};
-use crate::fleet::{Fleet, UpdateSize};
-use crate::limits;
+use super::{Baseline, MemberLane, PendingDrop};
+use crate::fleet::{Fleet, MemberSet, Tombstone, UpdateSize};
+
+#[derive(Default)]
+pub(super) struct Batch {
+    /// The length-delimited `Members` messages.
+    pub(super) encoded: Vec<u8>,
+    pub(super) updates: u64,
+    pub(super) size: UpdateSize,
+}
+
+impl Batch {
+    fn has_room(&self, fleet: &Fleet) -> bool {
+        self.encoded.len() < fleet.sizes.member_batch
+    }
+}
 
 impl MemberLane {
-    /// Returns the pending updates that fit into the window and into one batch.
-    pub(super) fn next_batch(&mut self, fleet: &mut Fleet) -> Option<Message> {
-        let seq = self.seq + 1;
-        let (updates, size) = self.cached_batch(fleet).or_else(|| self.encode_batch(fleet))?;
-        self.last_size = size;
-        Some(Message::MembersBatch(MembersBatch { epoch: fleet.epoch(), seq, updates }))
+    /// Returns the next updates, if any. `applied` is the oldest serial that the agent may be running or loading.
+    pub(super) fn next_batch(&mut self, fleet: &Fleet, applied: Option<u64>) -> Batch {
+        let mut batch = Batch::default();
+        // Drops come first, so that a backlog of changes cannot make them pile up.
+        self.add_drops(fleet, applied, &mut batch);
+        self.add_full_sets(fleet, &mut batch);
+        self.add_changes(fleet, &mut batch);
+        self.add_drops(fleet, applied, &mut batch);
+        batch
     }
 
-    /// Catches up with the fleet's cached encodings, if one batch suffices and no set needs special handling.
-    fn cached_batch(&mut self, fleet: &mut Fleet) -> Option<(Bytes, UpdateSize)> {
-        if self.cursor == fleet.members().version() || !self.is_uniform() {
-            return None;
-        }
-        let room = usize::try_from(limits::MEMBER_WINDOW.saturating_sub(self.seq - self.acked)).ok()?;
-        let batch = fleet.member_batch(self.cursor, room, |id| self.announced.contains(id))?;
-        batch.sets.iter().filter(|(_, named)| *named).for_each(|(id, _)| _ = self.announced.insert(*id));
-        self.seq += batch.sets.len() as u64;
-        self.cursor = fleet.members().version();
-        self.mark_caught_up();
-        Some((batch.encoded.clone(), batch.size))
-    }
+    fn add_drops(&mut self, fleet: &Fleet, applied: Option<u64>, batch: &mut Batch) {
+        let Some(applied) = applied else { return };
+        let sets = fleet.members();
+        // A recreated set is not dropped. If it was deleted again, that deletion must have been applied too.
+        let is_unused = |name: &str| sets.get(name).is_none_or(|set| set.gone().is_some_and(|it| applied >= it.after));
+        let mut due = self.drops.extract_if(.., |name, drop| applied >= drop.after && is_unused(name));
 
-    /// Returns whether the agent was sent exactly the sets at the cursor. The next batch then depends only on the
-    /// cursor and on which names were announced.
-    fn is_uniform(&self) -> bool {
-        matches!(self.baseline, Baseline::Known)
-            && self.caught_up == Some(self.cursor)
-            && self.recent.is_empty()
-            && self.ahead.is_empty()
-            && self.resend.is_empty()
-            && self.whole.is_empty()
-            && self.drops.is_empty()
-            && self.refused.is_empty()
-    }
-
-    fn encode_batch(&mut self, fleet: &Fleet) -> Option<(Bytes, UpdateSize)> {
-        let mut encoded = Vec::new();
-        let mut size = UpdateSize::default();
-        while !self.is_full()
-            && encoded.len() < limits::MEMBER_BATCH
-            && let Some(update) = self.next_update(fleet)
+        while batch.has_room(fleet)
+            && let Some((name, _)) = due.next()
         {
-            size.include(UpdateSize::of(&update));
+            let content = Some(Content::Drop(MembersDrop {}));
+            let mut update = Members { set_name: name.to_string(), content, ..Members::default() };
+            if let Some(set) = sets.get(&name) {
+                update.set_id = set.id();
+                self.announced.remove(set.id());
+            }
             // A `Vec` grows as needed, so this cannot fail.
-            let _ = Members { epoch: 0, seq: 0, ..update }.encode_length_delimited(&mut encoded);
+            let _ = update.encode_length_delimited(&mut batch.encoded);
+            batch.updates += 1;
         }
-        (!encoded.is_empty()).then(|| (encoded.into(), size))
+    }
+
+    fn add_full_sets(&mut self, fleet: &Fleet, batch: &mut Batch) {
+        while batch.has_room(fleet)
+            && let Some(id) = self.initial.next().or_else(|| self.resend.pop_first())
+        {
+            let set = &fleet.members().by_id()[id as usize];
+            if set.gone().is_none() && self.refused.get(set.name()) != Some(&set.digest()) {
+                self.add_set(fleet, set, None, batch);
+            }
+        }
+    }
+
+    fn add_changes(&mut self, fleet: &Fleet, batch: &mut Batch) {
+        for (version, set) in fleet.members().changes_after(self.cursor) {
+            if !batch.has_room(fleet) {
+                return;
+            }
+
+            let sent = self.sent.get(&set.id()).copied();
+            if let Some(gone) = set.gone() {
+                self.schedule_drop(set, gone);
+            } else if sent != Some(set.version()) {
+                let from = if matches!(self.baseline, Baseline::Known) { sent.or(self.caught_up) } else { None };
+                self.add_set(fleet, set, from, batch);
+            }
+            self.cursor = version;
+        }
+        self.mark_caught_up();
+    }
+
+    fn schedule_drop(&mut self, set: &MemberSet, gone: &Tombstone) {
+        if !self.began_empty || self.announced.contains(set.id()) {
+            let is_known = matches!(self.baseline, Baseline::Known) && gone.last_version <= self.cursor;
+            let digest = is_known.then_some(gone.last_digest);
+            self.drops.insert(Arc::clone(set.name()), PendingDrop { after: gone.after, digest });
+        }
+        self.refused.remove(set.name());
+        // The ID may go to another set before this one is dropped.
+        self.announced.remove(set.id());
+    }
+
+    /// Adds the current state of a set, for an agent that was sent its state as of member version `from`.
+    fn add_set(&mut self, fleet: &Fleet, set: &MemberSet, from: Option<u64>, batch: &mut Batch) {
+        let was_deleted = self.drops.remove(set.name()).is_some();
+        let was_refused = self.refused.remove(set.name()).is_some();
+        let from = if was_deleted || was_refused { None } else { from };
+        self.record_sent(fleet, set);
+
+        let named = !self.announced.contains(set.id());
+        let Some(size) = set.encode_update(from, named, &mut batch.encoded) else {
+            self.refused.insert(Arc::clone(set.name()), set.digest());
+            self.refusal_reported = true;
+            self.too_large.push(Arc::clone(set.name()));
+            return;
+        };
+        self.announced.insert(set.id());
+        batch.updates += 1;
+        batch.size.include(size);
+    }
+
+    fn record_sent(&mut self, fleet: &Fleet, set: &MemberSet) {
+        if self.caught_up.is_some_and(|version| set.version() <= version) {
+            return;
+        }
+        if self.sent.len() < fleet.sizes.sent_sets || self.sent.contains_key(&set.id()) {
+            self.sent.insert(set.id(), set.version());
+        } else {
+            self.caught_up = None;
+        }
     }
 }
