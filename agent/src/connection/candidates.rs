@@ -29,12 +29,14 @@ const MIN_RETRY_MS: u64 = 50;
 const SUPERSEDED_MS: u64 = 5_000;
 /// Maximum consecutive retries of one candidate at its request.
 const MAX_RETRIES: u32 = 8;
-/// Initial timeouts with several candidates. They double each time that the same candidate times out.
+/// Initial limits with several candidates. They double each time that the same candidate exceeds one.
 const CONNECT_MS: u64 = 1_000;
+const ENROLL_MS: u64 = 3_000;
 /// Long, because a replica that has opened the stream is busy rather than down.
 const RESPONSE_MS: u64 = 8_000;
-/// Maximum timeouts, which also apply to a single candidate.
-const MAX_CONNECT_MS: u64 = 10_000;
+/// Maximum limits, which also apply to a single candidate.
+const MAX_CONNECT_MS: u64 = 4_000;
+const MAX_ENROLL_MS: u64 = 30_000;
 const MAX_RESPONSE_MS: u64 = 15_000;
 
 /// A connection attempt.
@@ -42,7 +44,9 @@ const MAX_RESPONSE_MS: u64 = 15_000;
 pub struct Attempt {
     /// The controller replica to connect to.
     pub address: Addresses,
-    /// Timeout for the TCP and TLS handshakes together.
+    /// Timeout for an enrollment, if one is needed.
+    pub enroll_ms: u64,
+    /// How long to wait for the stream before the next candidate is tried beside this one.
     pub connect_ms: u64,
     /// Timeout for the first response to Hello.
     pub response_ms: u64,
@@ -55,6 +59,8 @@ pub enum Outcome {
     Failed,
     /// The candidate timed out.
     Silent,
+    /// The attempt has exceeded [`Attempt::connect_ms`], and continues.
+    Slow,
     /// The candidate responded, and the connection dropped later.
     Dropped,
     /// The candidate is not the leader.
@@ -79,7 +85,7 @@ struct Candidate {
     failed_at: Option<u64>,
     /// Whether the failure was a timeout.
     silent: bool,
-    /// The attempts that timed out since the agent was last served.
+    /// The attempts that were slow or timed out since the agent was last served.
     timeouts: u32,
     /// Whether it was tried in this round.
     tried: bool,
@@ -126,6 +132,7 @@ impl Candidates {
         let address_at = |list: &[Candidate], at: usize| list.get(at).map(|candidate| candidate.address.clone());
         let current = address_at(&self.list, self.current);
         let planned = address_at(&self.list, self.planned);
+        let unsure_leader = self.unsure_leader.and_then(|at| address_at(&self.list, at));
         let mut old = std::mem::take(&mut self.list);
         for address in addresses.into_iter().take(MAX_CANDIDATES) {
             if self.list.iter().any(|known| known.address == address) {
@@ -148,6 +155,7 @@ impl Candidates {
         let first = planned.is_none();
         let planned = find(planned).unwrap_or(if first { random } else { fresh });
         self.current = find(current).unwrap_or(planned);
+        self.unsure_leader = find(unsure_leader);
         self.planned = planned;
     }
 
@@ -192,6 +200,7 @@ impl Candidates {
         };
         Some(Attempt {
             address: candidate.address.clone(),
+            enroll_ms: limit(ENROLL_MS, MAX_ENROLL_MS),
             connect_ms: limit(CONNECT_MS, MAX_CONNECT_MS),
             response_ms: limit(RESPONSE_MS, MAX_RESPONSE_MS),
         })
@@ -214,13 +223,15 @@ impl Candidates {
         let failed = matches!(outcome, Outcome::Failed | Outcome::Silent | Outcome::Dropped);
         candidate.failed_at = failed.then_some(now);
         candidate.silent = *outcome == Outcome::Silent;
-        candidate.timeouts = candidate.timeouts.saturating_add(u32::from(candidate.silent && !served));
-        self.responded |= !matches!(outcome, Outcome::Failed | Outcome::Silent);
+        if !served && matches!(outcome, Outcome::Silent | Outcome::Slow) {
+            candidate.timeouts = candidate.timeouts.saturating_add(1);
+        }
+        self.responded |= !matches!(outcome, Outcome::Failed | Outcome::Silent | Outcome::Slow);
         if !matches!(outcome, Outcome::NotLeader { .. }) {
             self.list.iter_mut().for_each(|candidate| candidate.hinted = false);
         }
         match outcome {
-            Outcome::Failed | Outcome::Silent | Outcome::Dropped => self.advance(now, rng, 0),
+            Outcome::Failed | Outcome::Silent | Outcome::Slow | Outcome::Dropped => self.advance(now, rng, 0),
             Outcome::NotLeader { leader_address, retry_ms } => {
                 if let Some(leader) = leader_address.as_deref().and_then(|hint| self.leader(hint, now)) {
                     self.list[self.current].hinted = true;
@@ -254,16 +265,21 @@ impl Candidates {
         true
     }
 
-    /// Records a failed attempt made while the stream to an unsure leader stays open.
-    pub fn search_failed(&mut self, now: u64, rng: u64, outcome: &Outcome) {
+    /// Records an attempt that has not opened a stream. That to an unsure leader stays open.
+    pub fn not_opened(&mut self, now: u64, rng: u64, outcome: &Outcome) {
         self.settle(now, rng, false, outcome);
+    }
+
+    /// Makes this candidate the one that the next outcome is about.
+    pub fn select(&mut self, address: &Addresses) {
+        if let Some(at) = self.list.iter().position(|known| known.address == *address) {
+            self.current = at;
+        }
     }
 
     /// Stops the search and makes this candidate the current one again.
     pub fn cancel_search(&mut self, address: &Addresses) {
-        if let Some(at) = self.list.iter().position(|known| known.address == *address) {
-            self.current = at;
-        }
+        self.select(address);
         self.unsure_leader = None;
     }
 

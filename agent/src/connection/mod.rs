@@ -1,5 +1,6 @@
 //! Maintains a stream to the leading controller: enrolls, connects, renews the certificate and reconnects.
 
+mod attempts;
 pub mod backoff;
 pub mod bootstrap;
 pub mod candidates;
@@ -14,10 +15,11 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustls_pki_types::CertificateDer;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 use zeroize::Zeroizing;
 
 use crate::status::Status;
+use attempts::Attempts;
 use bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
 use candidates::{Attempt, Candidates, Outcome};
 
@@ -27,10 +29,10 @@ const NO_CANDIDATES_RETRY: Duration = Duration::from_millis(100);
 const RENEW_RETRY: Duration = Duration::from_secs(30);
 /// Timeout for a renewal while a stream is open.
 const RENEW: Duration = Duration::from_secs(10);
-/// Enrollment may take this many times as long as a TLS handshake.
-const ENROLL_FACTOR: u32 = 3;
-/// After this many consecutive failures per candidate, the agent enrolls again before it connects.
-const FAILURES_BEFORE_REENROLL: usize = 3;
+/// How long other attempts are kept after a stream has opened, because that replica may point to one of them.
+const REDIRECT_WAIT: Duration = Duration::from_secs(8);
+/// After this many rejections of its certificate, the agent enrolls again. One can also be a replica that exits.
+const REJECTIONS_BEFORE_REENROLL: u32 = 3;
 
 /// An open stream for the driver. It replaces the previous stream.
 #[derive(Debug)]
@@ -74,8 +76,14 @@ impl Ended {
 struct Identity {
     credentials: Credentials,
     renew_at: Instant,
-    /// Whether so many connections have failed that the certificate may be the cause.
-    is_suspect: bool,
+    /// Counted since the last Welcome, because a follower may accept a certificate that the leader rejects.
+    rejections: u32,
+}
+
+impl Identity {
+    fn is_suspect(&self) -> bool {
+        self.rejections >= REJECTIONS_BEFORE_REENROLL
+    }
 }
 
 /// Obtains and renews the agent's certificate, which is kept only in memory.
@@ -92,12 +100,12 @@ impl<B: Bootstrap> Enrollment<B> {
     /// only if enrollment was refused.
     async fn current(&mut self, address: &Addresses, limit: Duration) -> Result<Credentials, LinkError> {
         let due =
-            self.identity.as_ref().is_none_or(|identity| identity.is_suspect || identity.renew_at <= Instant::now());
+            self.identity.as_ref().is_none_or(|identity| identity.is_suspect() || identity.renew_at <= Instant::now());
         if due && let Err(e) = self.enroll(&address.enroll, limit).await {
             // A pod whose fleet has lost its class cannot enroll, but must still learn that its routes are gone.
             let is_refused = matches!(e, LinkError::Client(ClientError::Refused(_)));
             match &mut self.identity {
-                Some(identity) if !identity.is_suspect || is_refused => {
+                Some(identity) if !identity.is_suspect() || is_refused => {
                     tracing::warn!(error = %e, repeats = true, "failed to renew the certificate; retrying");
                     identity.renew_at = Instant::now() + RENEW_RETRY;
                 }
@@ -120,7 +128,7 @@ impl<B: Bootstrap> Enrollment<B> {
         self.status.certificate_expiration.set(expiration(&credentials));
         let renew_at = Instant::now() + credentials.renew_after;
         self.cached_bundle = Some(credentials.ca_bundle.clone());
-        self.identity = Some(Identity { credentials, renew_at, is_suspect: false });
+        self.identity = Some(Identity { credentials, renew_at, rejections: 0 });
         Ok(())
     }
 
@@ -145,17 +153,18 @@ impl<B: Bootstrap> Enrollment<B> {
         }
     }
 
-    async fn open(&mut self, attempt: &Attempt) -> Result<Link, LinkError> {
-        let connect = Duration::from_millis(attempt.connect_ms);
-        let credentials = self.current(&attempt.address, ENROLL_FACTOR * connect).await?;
-        let address = &attempt.address.push;
-        let opened = client::connect_with(address, &credentials, connect, client::dial(address)).await;
-        if let (Err(ClientError::Untrusted { .. }), Some(identity)) = (&opened, &mut self.identity) {
-            // The CA may have been replaced, so enroll again at the next attempt. Keep the certificate in case only
-            // this address is wrong.
-            identity.renew_at = Instant::now();
+    /// Schedules an enrollment if a certificate may be the cause of a failed attempt. Timeouts and unreachable replicas
+    /// never are, and a fleet that enrolls during a failover would flood the API server.
+    fn attempt_failed(&mut self, error: &ClientError) {
+        let Some(identity) = &mut self.identity else { return };
+        match error {
+            // The CA may have been replaced. Keep the certificate in case only this address is wrong.
+            ClientError::Untrusted { .. } => identity.renew_at = Instant::now(),
+            ClientError::Closed { .. } | ClientError::Refused(_) => {
+                identity.rejections = identity.rejections.saturating_add(1);
+            }
+            _ => {}
         }
-        Ok(opened?)
     }
 }
 
@@ -219,8 +228,7 @@ struct Connector<B> {
     named: Vec<Addresses>,
     rng: StdRng,
     began: Instant,
-    /// Failed connections since the last Welcome. A follower may accept a certificate that the leader rejects.
-    failures: usize,
+    attempts: Attempts,
 }
 
 /// Opens one stream after another and sends each to `opened`, until that channel closes.
@@ -231,10 +239,13 @@ pub async fn run<B: Bootstrap>(bootstrap: B, opened: mpsc::Sender<Opened>, statu
         named: Vec::new(),
         rng: StdRng::from_os_rng(),
         began: Instant::now(),
-        failures: 0,
+        attempts: Attempts::default(),
     };
-    while !opened.is_closed() {
-        let Some((mut link, mut response_ms)) = connector.attempt().await else { continue };
+    loop {
+        let (mut link, mut response_ms) = tokio::select! {
+            stream = connector.open() => stream,
+            () = opened.closed() => return,
+        };
         loop {
             let (ended, end) = oneshot::channel();
             let (unsure, is_unsure) = watch::channel(false);
@@ -257,50 +268,51 @@ impl<B: Bootstrap> Connector<B> {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    async fn sleep_until_due(&self) {
-        tokio::time::sleep_until(self.began + Duration::from_millis(self.candidates.due())).await;
+    /// Opens a stream to any candidate other than an unsure leader. Also returns [`Opened::response_ms`].
+    async fn open(&mut self) -> (Link, u64) {
+        loop {
+            let due = self.began + Duration::from_millis(self.candidates.due());
+            let finished = match timeout_at(due, self.attempts.next_finished()).await {
+                Ok(finished) => Some(finished),
+                Err(_) => self.try_next_candidate().await,
+            };
+            let Some((attempt, result)) = finished else { continue };
+
+            self.candidates.select(&attempt.address);
+            match result {
+                Ok(link) => return (link, attempt.response_ms),
+                Err(error) => {
+                    self.enrollment.attempt_failed(&error);
+                    self.failed(&attempt, &error.into());
+                }
+            }
+        }
     }
 
-    /// Waits until the next attempt is due and makes it.
-    async fn attempt(&mut self) -> Option<(Link, u64)> {
-        self.sleep_until_due().await;
+    /// Starts an attempt, and returns the first one that finishes in its time. That may be an earlier one.
+    async fn try_next_candidate(&mut self) -> Option<(Attempt, Result<Link, ClientError>)> {
         self.named = self.enrollment.bootstrap.candidates(self.candidates.all_failed()).await;
         self.candidates.replace(self.named.clone(), self.rng.random());
         let Some(attempt) = self.candidates.next(self.now_ms()) else {
             tokio::time::sleep(NO_CANDIDATES_RETRY).await;
             return None;
         };
-        match self.open(&attempt).await {
-            Ok(link) => Some((link, attempt.response_ms)),
-            Err(outcome) => {
-                let now = self.now_ms();
-                let rng = self.rng.random();
-                self.candidates.ended(now, rng, false, &outcome);
-                None
-            }
+
+        let credentials = self.enrollment.current(&attempt.address, Duration::from_millis(attempt.enroll_ms)).await;
+        let credentials = credentials.inspect_err(|error| self.failed(&attempt, error)).ok()?;
+        let limit = Duration::from_millis(attempt.connect_ms);
+        self.attempts.start(attempt, credentials);
+
+        let finished = timeout(limit, self.attempts.next_finished()).await;
+        if finished.is_err() {
+            self.candidates.not_opened(self.now_ms(), self.rng.random(), &Outcome::Slow);
         }
+        finished.ok()
     }
 
-    /// Opens a stream, counting and logging a failure.
-    async fn open(&mut self, attempt: &Attempt) -> Result<Link, Outcome> {
-        match self.enrollment.open(attempt).await {
-            Ok(link) => Ok(link),
-            Err(e) => {
-                self.failures += 1;
-                if self.failures.is_multiple_of(FAILURES_BEFORE_REENROLL * self.candidates.len().max(1))
-                    && let Some(identity) = &mut self.enrollment.identity
-                {
-                    identity.is_suspect = true;
-                }
-                tracing::warn!(
-                    controller = attempt.address.push,
-                    error = %e,
-                    repeats = true,
-                    "failed to connect to the controller"
-                );
-                Err(e.outcome())
-            }
-        }
+    fn failed(&mut self, attempt: &Attempt, error: &LinkError) {
+        tracing::warn!(controller = attempt.address.push, %error, repeats = true, "failed to connect to the controller");
+        self.candidates.not_opened(self.now_ms(), self.rng.random(), &error.outcome());
     }
 
     /// Waits until the stream ends, or until its leader is unsure and another controller replica is reachable.
@@ -310,9 +322,14 @@ impl<B: Bootstrap> Connector<B> {
         let mut renew_at = vec![here.clone()];
         renew_at.extend(self.named.iter().filter(|other| **other != here).cloned());
         loop {
+            let cancel_attempts = async {
+                tokio::time::sleep(REDIRECT_WAIT).await;
+                self.attempts.cancel_all();
+            };
+            let renew = async { tokio::join!(self.enrollment.renew_forever(&renew_at), cancel_attempts) };
             tokio::select! {
                 end = &mut end => return Next::Ended(end.unwrap_or(dropped)),
-                never = self.enrollment.renew_forever(&renew_at) => match never {},
+                (never, ()) = renew => match never {},
                 () = wait_for_unsure(&mut is_unsure, true) => {}
             }
             let now = self.now_ms();
@@ -325,25 +342,9 @@ impl<B: Bootstrap> Connector<B> {
                     return Next::Ended(end.unwrap_or(dropped));
                 }
                 () = wait_for_unsure(&mut is_unsure, false) => self.candidates.cancel_search(&here),
-                other = self.other(), if several => {
+                other = self.open(), if several => {
                     let (link, response_ms) = other;
                     return Next::Switched(link, response_ms);
-                }
-            }
-        }
-    }
-
-    /// Opens a stream to any candidate other than the unsure leader.
-    async fn other(&mut self) -> (Link, u64) {
-        loop {
-            self.sleep_until_due().await;
-            let Some(attempt) = self.candidates.next(self.now_ms()) else { return std::future::pending().await };
-            match self.open(&attempt).await {
-                Ok(link) => return (link, attempt.response_ms),
-                Err(outcome) => {
-                    let now = self.now_ms();
-                    let rng = self.rng.random();
-                    self.candidates.search_failed(now, rng, &outcome);
                 }
             }
         }
@@ -353,11 +354,10 @@ impl<B: Bootstrap> Connector<B> {
         let now = self.now_ms();
         let rng = self.rng.random();
         self.candidates.ended(now, rng, end.served, &end.outcome());
-        if end.served {
-            self.failures = 0;
-            if let Some(identity) = &mut self.enrollment.identity {
-                identity.is_suspect = false;
-            }
+        if end.served
+            && let Some(identity) = &mut self.enrollment.identity
+        {
+            identity.rejections = 0;
         }
         let wait_ms = self.candidates.due().saturating_sub(now);
         let repeats = !end.served;

@@ -175,6 +175,21 @@ fn rounds_of_redirects_do_not_lengthen_the_attempt_at_a_frozen_leader() {
 }
 
 #[test]
+fn a_hint_to_a_slow_candidate_is_followed_and_its_attempt_gets_longer() {
+    let mut candidates = three();
+    for expected_ms in [1_000, 2_000, 4_000, 4_000] {
+        let began = candidates.due();
+        let attempt = candidates.next(began).unwrap();
+        assert_eq!((attempt.address, attempt.connect_ms), (address(0), expected_ms));
+        candidates.not_opened(began + expected_ms, 0, &Outcome::Slow);
+
+        let (follower, now) = next_attempt(&mut candidates, 0);
+        assert_ne!(follower, "10.0.0.0");
+        candidates.ended(now, 0, false, &not_leader("10.0.0.0", 50));
+    }
+}
+
+#[test]
 fn retry_after_is_honored_a_limited_number_of_times() {
     let mut candidates = three();
     let mut now = 0;
@@ -200,7 +215,7 @@ fn an_unsure_leader_is_skipped_while_its_stream_is_open() {
             assert_eq!(next, if n % 2 == 0 { "10.0.0.1" } else { "10.0.0.2" }, "{outcome:?}");
             assert!(at - now <= MAX_RESPONDING_BACKOFF_MS);
             now = at + 100;
-            candidates.search_failed(now, n, &outcome);
+            candidates.not_opened(now, n, &outcome);
         }
         // The leader recovers and later disconnects. The others are tried first unless they just timed out.
         candidates.cancel_search(&address(0));
@@ -258,6 +273,7 @@ fn outcomes() -> impl Strategy<Value = (Outcome, bool)> {
     prop_oneof![
         3 => Just((Outcome::Failed, false)),
         2 => Just((Outcome::Silent, false)),
+        2 => Just((Outcome::Slow, false)),
         2 => Just((Outcome::Dropped, false)),
         6 => (hint, 0..5_000u64).prop_map(|(to, retry_ms)| {
             (not_leader(&to.map(|n| address(n).push).unwrap_or_default(), retry_ms), false)

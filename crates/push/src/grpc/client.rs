@@ -26,7 +26,7 @@ use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW, link}
 use crate::limits;
 
 /// Timeout for the TCP connection and the TLS handshake together, and then for opening the stream.
-pub const CONNECT: Duration = Duration::from_secs(10);
+pub const CONNECT: Duration = Duration::from_millis(limits::CONNECT_MS);
 /// Timeout for the enrollment request.
 const ENROLL: Duration = Duration::from_secs(30);
 
@@ -81,6 +81,15 @@ pub enum ClientError {
         /// The controller's address.
         address: String,
         /// The verification error.
+        cause: String,
+    },
+    /// The controller closed the connection in response to the client certificate, which is how TLS 1.3 rejects one
+    /// (RFC 8446, section 4.4.2.4). A TCP reset can hide the alert.
+    #[error("the controller at {address} closed the connection after the TLS handshake: {cause}")]
+    Closed {
+        /// The controller's address.
+        address: String,
+        /// The underlying error.
         cause: String,
     },
     /// The controller returned a gRPC error.
@@ -148,12 +157,11 @@ pub async fn connect(address: &str, credentials: &Credentials) -> Result<Link, C
     connect_with(address, credentials, CONNECT, dial(address)).await
 }
 
-/// Like [`connect`], but connects with `dial`, and within `handshake_limit`. A controller that completes the TLS
-/// handshake is alive and gets longer for the rest, because a retry would only add to its load.
+/// Like [`connect`], but connects with `dial`, and has `limit` in place of [`CONNECT`].
 pub async fn connect_with<D, F, IO>(
     address: &str,
     credentials: &Credentials,
-    handshake_limit: Duration,
+    limit: Duration,
     mut dial: D,
 ) -> Result<Link, ClientError>
 where
@@ -163,11 +171,11 @@ where
 {
     let config = tls::client(&credentials.ca_bundle, Some((&credentials.chain, &credentials.key)))?;
     let timed_out = |what| ClientError::Timeout { what, address: address.to_owned() };
-    let connected = timeout(handshake_limit, handshake(TlsConnector::from(Arc::new(config)), dial())).await;
+    let connected = timeout(limit, handshake(TlsConnector::from(Arc::new(config)), dial())).await;
     let io = connected.map_err(|_| timed_out("the TLS handshake"))?.map_err(|error| connect_error(address, &error))?;
-    let opened = timeout(CONNECT, link::open(io)).await.map_err(|_| timed_out("opening the stream"))?;
+    let opened = timeout(limit, link::open(io)).await.map_err(|_| timed_out("opening the stream"))?;
     opened.map_err(|status| match std::error::Error::source(&status) {
-        Some(cause) => connect_error(address, cause),
+        Some(cause) => ClientError::Closed { address: address.to_owned(), cause: root_cause(cause).to_string() },
         None => ClientError::Refused(status.message().to_owned()),
     })
 }

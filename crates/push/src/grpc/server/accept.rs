@@ -22,6 +22,7 @@ use tonic::transport::server::Connected;
 pub use super::signal::AbortHandle;
 use super::unauthenticated::{Entry, Pool, Slot, Stage};
 use crate::grpc::tls::{self, TlsSlot};
+use crate::limits;
 use pki::AgentIdentity;
 
 /// Connection limits of a listener.
@@ -39,7 +40,12 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { connections: 16_384, per_source: 1_024, unauthenticated: 2_048, handshake: Duration::from_secs(10) }
+        Limits {
+            connections: 16_384,
+            per_source: 1_024,
+            unauthenticated: 2_048,
+            handshake: Duration::from_millis(limits::CONNECT_MS),
+        }
     }
 }
 
