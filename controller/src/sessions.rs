@@ -225,6 +225,8 @@ impl SessionHandler for Sessions {
                 );
             }
             Event::Welcomed => record(AgentEvent::Welcomed { session }),
+            // Only a metric counts these.
+            Event::AwaitsPermit => {}
             Event::Quarantined { leaves, .. } => {
                 self.publisher.quarantine(fleet, name, &leaves);
             }

@@ -22,9 +22,7 @@ fn the_encoding_is_stable() {
         transfer: 2,
         whole: Some(Bytes::from_static(b"w")),
     });
-    let members = controller_message::Message::Members(Members {
-        epoch: 3,
-        seq: 4,
+    let members = Members {
         set_id: 5,
         set_name: "s".to_owned(),
         content: Some(members::Content::Delta(MembersDelta {
@@ -33,7 +31,8 @@ fn the_encoding_is_stable() {
             remove: vec![1, 300],
         })),
         digest: Bytes::from_static(b"d"),
-    });
+    };
+    let drop = Members { content: Some(members::Content::Drop(MembersDrop {})), ..Members::default() };
     let batch =
         controller_message::Message::MembersBatch(MembersBatch { epoch: 3, seq: 4, updates: Bytes::from_static(b"u") });
     let put = Change {
@@ -80,7 +79,8 @@ fn the_encoding_is_stable() {
     let up = |message| hex(&AgentMessage { message: Some(message), ..Default::default() }.encode_to_vec());
     let seen = [
         ("Begin", down(begin)),
-        ("Members", down(members)),
+        ("Members", hex(&members.encode_to_vec())),
+        ("MembersDrop", hex(&drop.encode_to_vec())),
         ("MembersBatch", down(batch)),
         ("Put", hex(&put.encode_to_vec())),
         ("Patch", hex(&patch.encode_to_vec())),

@@ -1,7 +1,7 @@
 //! Tests the connection and the driver against a real push server and a fake `scalwsd`.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use agent::connection;
 use agent::connection::bootstrap::{Addresses, Bootstrap, BootstrapError, Bootstrapped};
@@ -11,6 +11,7 @@ use arc_swap::ArcSwap;
 use pki::Ca;
 use proxy_api::Key;
 use push::fleet::FleetChange;
+use push::grpc::{server, tls};
 use push::server_session::{Event, Role};
 use tokio::sync::mpsc;
 use zeroize::Zeroizing;
@@ -276,4 +277,58 @@ async fn scalwsd_is_told_whether_its_members_are_current() {
     until("a restarted scalwsd is told", || is_current() == Some(true)).await;
     drop(leader);
     until("the loss of the leader is reported", || is_current() == Some(false)).await;
+}
+
+#[tokio::test]
+async fn a_busy_leader_gets_one_handshake_and_no_enrollment_while_other_replicas_are_tried() {
+    let (_, ca) = crate::fake_controller::ca();
+    let leader = Controller::replica(&ca, "127.0.0.3", 1, Role::Leading, 300);
+    let follower = Controller::replica(&ca, "127.0.0.2", 1, follower_of(&leader), 300);
+    let published = leader.handler.fleet.publish(change("1"));
+    let backlog = tokio::net::TcpListener::bind("127.0.0.3:0").await.unwrap();
+    let busy = Addresses { push: backlog.local_addr().unwrap().to_string(), ..leader.addresses.clone() };
+    let _agent = Agent::start(vec![busy, follower.addresses.clone(), dead("127.0.0.4")], &ca);
+
+    // Only the first connection is ever served, and only after the follower has pointed to it again and again.
+    let hellos = || follower.handler.events.lock().unwrap().iter().filter(|it| matches!(it, Event::Hello(_))).count();
+    until("the follower redirects three times", || hellos() >= 3).await;
+    let (mut near, _) = backlog.accept().await.unwrap();
+    let mut far = tokio::net::TcpStream::connect(&leader.addresses.push).await.unwrap();
+    tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
+    until("the configuration is applied", || leader.applied(published.root)).await;
+
+    assert!(backlog.into_std().unwrap().accept().is_err(), "the agent connected twice");
+    assert_eq!(leader.enrollments() + follower.enrollments(), 1);
+}
+
+#[tokio::test]
+async fn an_agent_enrolls_again_only_if_its_certificate_is_rejected() {
+    let (_, ca) = crate::fake_controller::ca();
+    let leader = Controller::replica(&ca, "127.0.0.3", 1, Role::Leading, 300);
+    let listener = tokio::net::TcpListener::bind("127.0.0.3:0").await.unwrap();
+    let push = listener.local_addr().unwrap().to_string();
+    // Several names for one listener make the attempts follow each other without a backoff.
+    let named = |host: u8| Addresses { host: host.to_string(), push: push.clone(), ..leader.addresses.clone() };
+    let _agent = Agent::start((0..3).map(named).collect(), &ca);
+    let attempts = std::cell::Cell::new(0);
+    let listener = listener.into_std().unwrap();
+    until("ten attempts fail before the handshake", || {
+        attempts.set(attempts.get() + u32::from(listener.accept().is_ok()));
+        attempts.get() == 10
+    })
+    .await;
+    assert_eq!(leader.enrollments(), 1);
+
+    let (_, other_ca) = crate::fake_controller::ca();
+    let own = ca.load().server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(600)).unwrap();
+    let rejecting = tls::slot(tls::push_server(&own, other_ca.load().bundle()).unwrap());
+    let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+    tokio::spawn(server::serve(
+        listener,
+        rejecting,
+        Default::default(),
+        leader.handler.clone(),
+        std::future::pending(),
+    ));
+    until("the agent enrolls again", || leader.enrollments() > 1).await;
 }

@@ -162,8 +162,12 @@ impl Controller {
 
     /// Waits for this many further enrollments.
     pub async fn enrolls(&self, what: &str, times: usize) {
-        let enough = self.enrolled.load(Ordering::SeqCst) + times;
-        until(what, || self.enrolled.load(Ordering::SeqCst) >= enough).await;
+        let enough = self.enrollments() + times;
+        until(what, || self.enrollments() >= enough).await;
+    }
+
+    pub fn enrollments(&self) -> usize {
+        self.enrolled.load(Ordering::SeqCst)
     }
 
     /// Simulates SIGSTOP: the kernel accepts connections, but nothing responds.

@@ -21,8 +21,8 @@ fn change(number: u8) -> FleetChange {
 
 fn hello() -> AgentMessage {
     let hello = Hello {
-        protocol_min: 1,
-        protocol_max: 1,
+        protocol_min: 2,
+        protocol_max: 2,
         schema_version: 1,
         boot_id: "fuzz".to_owned(),
         member_root: Bytes::copy_from_slice(&[0; 32]),

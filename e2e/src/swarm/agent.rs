@@ -283,7 +283,7 @@ impl SwarmAgent {
 
     fn count(&self, message: &ControllerMessage) {
         let is_members = match &message.message {
-            Some(ToAgent::Members(_) | ToAgent::MembersBatch(_)) => true,
+            Some(ToAgent::MembersBatch(_)) => true,
             Some(ToAgent::Begin(_) | ToAgent::Chunk(_) | ToAgent::Commit(_)) => false,
             Some(ToAgent::SendMemberSets(_)) => return self.progress.count(|counts| counts.set_listings += 1),
             _ => return,

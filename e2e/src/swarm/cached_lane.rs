@@ -53,14 +53,6 @@ impl CachedLane {
     ) -> Result<Option<AgentMessage>> {
         match &mut message.message {
             Some(ToAgent::MembersBatch(batch)) => self.apply(batch.seq, &batch.updates, members, changed)?,
-            Some(ToAgent::Members(update)) => {
-                let seq = std::mem::take(&mut update.seq);
-                self.apply(seq, &update.encode_length_delimited_to_vec(), members, changed)?;
-            }
-            Some(ToAgent::Drop(drop)) => {
-                self.advance(drop.seq)?;
-                members.remove(&drop.set_name);
-            }
             Some(ToAgent::Heartbeat(heartbeat)) if heartbeat.target.is_some() => {
                 ensure!(std::mem::take(&mut heartbeat.member_seq) == self.seq, "a member message is missing");
                 return Ok(None);
@@ -102,7 +94,15 @@ impl CachedLane {
             };
             let set = match known.results.iter().find(|(base, set)| *base == members.base_of(set)) {
                 Some((_, set)) => Arc::clone(set),
-                None => self.verify(Members::decode(encoded)?, members, known)?,
+                None => {
+                    let update = Members::decode(encoded)?;
+                    if let Some(Content::Drop(_)) = update.content {
+                        members.remove(&update.set_name);
+                        changed.push((0, 0));
+                        continue;
+                    }
+                    self.verify(update, members, known)?
+                }
             };
             self.names.resize(self.names.len().max(known.set_id + 1), None);
             match &known.name {
@@ -126,6 +126,7 @@ impl CachedLane {
         let shared = |members: Vec<String>| members.into_iter().map(Arc::from).collect();
         let change = match update.content.context("an update without content")? {
             Content::Full(full) => MembersChange::Full(shared(full.members)),
+            Content::Drop(_) => MembersChange::Drop,
             Content::Delta(delta) => {
                 let base = Prefix::of(&base.context("a delta without a base")?);
                 MembersChange::Delta { base, add: shared(delta.add), remove: delta.remove }
@@ -154,8 +155,9 @@ mod tests {
         let members = fixed.chain([manifest_set::member_of(serial).into()]).collect();
         let from = fleet.members().version();
         fleet.publish(FleetChange { members: vec![("set".into(), Some(members))], ..FleetChange::default() });
-        let updates = fleet.member_batch(from, 1, |_| from > 0).unwrap().encoded.clone();
-        MembersBatch { epoch: 1, seq: from + 1, updates }
+        let mut updates = Vec::new();
+        fleet.members().get("set").unwrap().encode_update(Some(from), from == 0, &mut updates).unwrap();
+        MembersBatch { epoch: 1, seq: from + 1, updates: updates.into() }
     }
 
     type Agent = (CachedLane, SwarmMembers);

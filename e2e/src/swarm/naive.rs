@@ -22,8 +22,8 @@ use prost::Message;
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::push_server::{Push, PushServer};
 use proto::v1::{
-    AgentMessage, Applied, Begin, Change, Chunk, Commit, ControllerMessage, Members, MembersFull, Put, agent_message,
-    change, members,
+    AgentMessage, Applied, Begin, Change, Chunk, Commit, ControllerMessage, Members, MembersBatch, MembersFull, Put,
+    agent_message, change, members,
 };
 use push::fleet::FleetChange;
 use push::grpc::accept::Limits;
@@ -171,7 +171,9 @@ fn snapshot(state: &FleetChange, transfer: u64) -> Vec<ControllerMessage> {
     for (name, set) in &state.members {
         let all = set.iter().flat_map(|set| set.iter()).map(ToString::to_string).collect();
         let content = Some(members::Content::Full(MembersFull { members: all }));
-        messages.push(ToAgent::Members(Members { set_name: name.to_string(), content, ..Members::default() }));
+        let set = Members { set_name: name.to_string(), content, ..Members::default() };
+        let updates = set.encode_length_delimited_to_vec().into();
+        messages.push(ToAgent::MembersBatch(MembersBatch { updates, ..MembersBatch::default() }));
     }
     messages.push(ToAgent::Commit(Commit { transfer }));
     messages.into_iter().map(|message| ControllerMessage { message: Some(message), ..Default::default() }).collect()
@@ -189,7 +191,8 @@ pub(super) async fn follow(mut link: Link, mut on_commit: impl FnMut(u64)) {
                 sets.clear();
             }
             Some(ToAgent::Chunk(chunk)) => data.extend_from_slice(&chunk.data),
-            Some(ToAgent::Members(set)) => {
+            Some(ToAgent::MembersBatch(batch)) => {
+                let Ok(set) = Members::decode_length_delimited(batch.updates) else { return };
                 sets.insert(set.set_name, set.content);
             }
             Some(ToAgent::Commit(commit)) => {

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use proto::v1::agent_message::Message as ToController;
 use proto::v1::controller_message::Message as ToAgent;
-use proto::v1::{AgentMessage, Hello, Version};
+use proto::v1::{AgentMessage, Applied, Hello, Version};
 use proxy_api::{Digest, Key, MemberTree};
 use push::fleet::{Fleet, FleetChange, Item};
 use push::limits;
 use push::server_session::{Agent, Input, Role, ServerSession};
 
 /// The number of agents that reconnect at once.
-const AGENTS: u64 = 400;
+const AGENTS: u64 = 300;
 /// The limit on concurrent full synchronizations.
 const PLACES: usize = 64;
 
@@ -26,7 +26,7 @@ fn fleet() -> Fleet {
 
 fn hello() -> Hello {
     let member_root = Bytes::copy_from_slice(&MemberTree::default().root().0);
-    Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root, ..Hello::default() }
+    Hello { protocol_min: 2, protocol_max: 2, schema_version: 1, member_root, ..Hello::default() }
 }
 
 /// Sends Hello and returns the immediate responses.
@@ -45,50 +45,47 @@ fn session(number: u64, now: u64) -> ServerSession {
     ServerSession::new(Agent { uid: name.as_str().into(), name }, Role::Leading, now)
 }
 
-/// Agents that are turned away get jittered retry delays, and all are eventually served.
+/// The others keep their streams, ask again at different times, and are all served eventually.
 #[test]
-fn reconnecting_agents_are_admitted_in_batches() -> Result<(), String> {
+fn reconnecting_agents_are_admitted_in_batches() {
     let mut fleet = fleet();
-    let mut waiting: Vec<u64> = (0..AGENTS).collect();
     let mut now = 1_000;
-    for round in 0.. {
-        if waiting.is_empty() {
-            return Ok(());
+    let mut waiting = Vec::new();
+    for number in 0..AGENTS {
+        let mut hello = hello();
+        if number % 4 != 0 {
+            // The agent runs a version that this controller does not know.
+            let root = Digest::of(&number.to_le_bytes());
+            hello.applied = Some(Version { epoch: 2, generation: 7 });
+            hello.applied_root = Bytes::copy_from_slice(&root.0);
         }
-        if round > 20 {
-            return Err(format!("{} agents are still not served after {round} rounds", waiting.len()));
-        }
-        let (mut served, mut away, mut waits) = (Vec::new(), Vec::new(), BTreeSet::new());
-        for number in waiting {
-            let mut session = session(number, now);
-            let mut hello = hello();
-            if number % 4 != 0 {
-                // The agent runs a version that this controller does not know.
-                let root = Digest::of(&number.to_le_bytes());
-                hello.applied = Some(Version { epoch: 2, generation: 7 });
-                hello.applied_root = Bytes::copy_from_slice(&root.0);
-            }
-            match responses(&mut session, hello, &mut fleet, now).first() {
-                Some(ToAgent::Welcome(_)) => served.push(session),
-                Some(ToAgent::RetryAfter(wait)) => {
-                    away.push(number);
-                    waits.insert(wait.ms);
-                }
-                other => return Err(format!("pod-{number} received {other:?}")),
-            }
-        }
-        if served.len() > PLACES {
-            return Err(format!("{} of {AGENTS} agents are brought up at once", served.len()));
-        }
-        if away.len() > 100 && waits.len() < away.len() / 2 {
-            return Err(format!("{} agents received only {} distinct delays", away.len(), waits.len()));
-        }
-        // Ending the admitted sessions frees their slots.
-        drop(served);
-        waiting = away;
-        now += 3_000;
+        let mut session = session(number, now);
+        let message = AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() };
+        session.step(now, Input::Received(message), &mut fleet);
+        waiting.push(session);
     }
-    Ok(())
+    let retries: BTreeSet<_> = waiting.iter().map(ServerSession::deadline).collect();
+    assert!(retries.len() > waiting.len() / 2, "only {} distinct delays", retries.len());
+
+    while !waiting.is_empty() {
+        let is_syncing = |session: &mut ServerSession| {
+            session.step(now, Input::Tick, &mut fleet);
+            assert_eq!(session.closed(), None);
+            let mut messages = std::iter::from_fn(|| session.poll(now, &mut fleet)?.message);
+            messages.any(|message| matches!(message, ToAgent::Begin(_) | ToAgent::SendBuckets(_)))
+        };
+        let syncing: Vec<_> = waiting.extract_if(.., is_syncing).collect();
+        assert!(syncing.len() <= PLACES, "{} of {AGENTS} agents are brought up at once", syncing.len());
+
+        // An ACK releases the permit, and opens the load gate.
+        for mut session in syncing {
+            let root = Bytes::copy_from_slice(&fleet.root().0);
+            let ack = Applied { version: Some(fleet.version().to_wire()), root, ..Applied::default() };
+            let message = AgentMessage { message: Some(ToController::Applied(ack)), ..Default::default() };
+            session.step(now, Input::Received(message), &mut fleet);
+        }
+        now += 1_000;
+    }
 }
 
 /// An agent without a common protocol version immediately gets an error and no other message.

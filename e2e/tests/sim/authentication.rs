@@ -138,7 +138,7 @@ impl Controller {
         // In TLS 1.3 the client can finish its handshake before the server verifies the client certificate.
         let Ok(channel) = self.channel(self.push, own).await else { return Ok(None) };
         let member_root = Bytes::copy_from_slice(&MemberTree::default().root().0);
-        let hello = Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root, ..Hello::default() };
+        let hello = Hello { protocol_min: 2, protocol_max: 2, schema_version: 1, member_root, ..Hello::default() };
         let hello = AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() };
         let outbound = stream::once(std::future::ready(hello)).chain(stream::pending());
         let mut inbound = match PushClient::new(channel).sync(outbound).await {

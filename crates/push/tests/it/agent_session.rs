@@ -7,9 +7,9 @@ use prost::Message;
 use proto::v1::agent_message::Message as Up;
 use proto::v1::controller_message::Message as Down;
 use proto::v1::{
-    Abort, Begin, Blob, Change, Chunk, Commit, ControllerMessage, Drop, Heartbeat, Members, MembersDelta, MembersFull,
-    NotLeader, Patch, Put, Remove, SendBuckets, SendMemberSets, Standby, Superseded, Target, Unsupported, Unsure,
-    Welcome, change,
+    Abort, Begin, Blob, Change, Chunk, Commit, ControllerMessage, Heartbeat, Members, MembersBatch, MembersDelta,
+    MembersDrop, MembersFull, NotLeader, Patch, Put, Remove, SendBuckets, SendMemberSets, Standby, Superseded, Target,
+    Unsupported, Unsure, Welcome, change,
 };
 use proxy_api::digest::{leaf, members};
 use proxy_api::members::MemberSet;
@@ -47,6 +47,15 @@ fn remove(name: &str) -> Change {
 fn blob(bytes: &[u8]) -> Change {
     let digest = raw(Digest::of(bytes));
     Change { change: Some(change::Change::Blob(Blob { digest, data: Bytes::copy_from_slice(bytes) })) }
+}
+
+fn batch(epoch: u64, seq: u64, update: &Members) -> Down {
+    Down::MembersBatch(MembersBatch { epoch, seq, updates: update.encode_length_delimited_to_vec().into() })
+}
+
+fn drop_of(name: &str) -> Members {
+    let content = Some(proto::v1::members::Content::Drop(MembersDrop {}));
+    Members { set_name: name.to_owned(), content, ..Members::default() }
 }
 
 /// The root after these puts and removes.
@@ -120,7 +129,7 @@ impl Fixture {
         let member_root = raw(MemberTree::default().root());
         self.receive(Down::Welcome(Welcome {
             epoch,
-            protocol: 1,
+            protocol: 2,
             heartbeat_ms: 5_000,
             target,
             member_root,
@@ -388,9 +397,7 @@ fn a_deposed_leader_changes_nothing() {
     let mut fixture = Fixture::new();
     let begin = Begin { version, ..fixture.begin(2, &[]) };
     assert!(fenced(&fixture.receive(Down::Begin(begin))));
-    let message = Members { epoch: 4, seq: 1, set_name: "s".to_owned(), ..Members::default() };
-    assert!(fenced(&Fixture::new().receive(Down::Members(message))));
-    assert!(fenced(&Fixture::new().receive(Down::Drop(Drop { epoch: 4, seq: 1, set_name: "s".to_owned() }))));
+    assert!(fenced(&Fixture::new().receive(batch(4, 1, &drop_of("s")))));
     let target = Some(Target { generation: 9, root: raw(Digest::of(b"")) });
     assert!(fenced(&Fixture::new().receive(Down::Heartbeat(Heartbeat { epoch: 4, target, ..Heartbeat::default() }))));
     // The same version with another root.
@@ -417,14 +424,12 @@ fn a_higher_epoch_is_recorded_first() {
     );
     let mut fixture = Fixture::new();
     let message = Members {
-        epoch: 6,
-        seq: 1,
         set_name: "s".to_owned(),
         content: Some(proto::v1::members::Content::Full(MembersFull::default())),
         digest: digest_prefix(members("s", [])),
         ..Members::default()
     };
-    let effects = fixture.receive(Down::Members(message));
+    let effects = fixture.receive(batch(6, 1, &message));
     assert!(matches!(effects[..], [Effect::RecordEpoch(6), Effect::Members { .. }]), "{effects:?}");
 }
 
@@ -471,14 +476,18 @@ fn transfers_are_applied_one_at_a_time() {
 #[test]
 fn a_transfer_waits_up_to_a_second_for_its_members() {
     let full = |seq| {
-        Down::Members(Members {
-            epoch: 5,
+        batch(
+            5,
             seq,
-            set_id: seq as u32,
-            set_name: format!("s{seq}"),
-            content: Some(proto::v1::members::Content::Full(MembersFull { members: vec!["10.0.0.1:80".to_owned()] })),
-            digest: digest_prefix(members(&format!("s{seq}"), ["10.0.0.1:80"])),
-        })
+            &Members {
+                set_id: seq as u32,
+                set_name: format!("s{seq}"),
+                content: Some(proto::v1::members::Content::Full(MembersFull {
+                    members: vec!["10.0.0.1:80".to_owned()],
+                })),
+                digest: digest_prefix(members(&format!("s{seq}"), ["10.0.0.1:80"])),
+            },
+        )
     };
     let changes = [put("b", "1", &[])];
     let mut fixture = Fixture::new();
@@ -496,10 +505,46 @@ fn a_transfer_waits_up_to_a_second_for_its_members() {
 }
 
 #[test]
+fn the_first_transfer_waits_for_its_members_without_a_timeout() {
+    let session = AgentSession::new(1 << 20);
+    let mut fixture = Fixture { now: 0, volume: Volume::default(), session, transfers: 0 };
+    let facts = fixture.volume.facts(1);
+    fixture.input(Input::Connected(facts));
+    let changes = [put("b", "1", &[])];
+    let begin = Begin { member_seq: 1, ..fixture.begin(1, &changes) };
+    let target = Some(Target { generation: 1, root: begin.root.clone() });
+    let member_root = raw(Digest::of(b""));
+    let welcome = Welcome { epoch: 5, protocol: 2, heartbeat_ms: 60_000, target, member_root, ..Welcome::default() };
+    fixture.receive(Down::Welcome(welcome));
+    fixture.receive(batch(5, 1, &drop_of("s")));
+    fixture.transfer(begin, &changes);
+
+    fixture.now += 100 * limits::MEMBER_WAIT_MS;
+    let applies = |effects: Vec<Effect>| effects.iter().any(|effect| matches!(effect, Effect::Apply(_)));
+    assert!(!applies(fixture.input(Input::Tick)));
+    assert!(applies(fixture.input(Input::MembersApplied { seq: 1, root: Digest::of(b"") })));
+}
+
+#[test]
+fn a_controller_that_ignores_the_window_or_the_batch_size_is_disconnected() {
+    let update = drop_of(&"s".repeat(1_000));
+    let encoded = update.encode_length_delimited_to_vec();
+    let mut fixture = Fixture::new();
+    let accepted = (1..10_000).take_while(|seq| closed(&fixture.receive(batch(5, *seq, &update))).is_none());
+    assert_eq!(accepted.count(), limits::MEMBER_WINDOW.div_ceil(encoded.len()));
+
+    for extra in [0, 1] {
+        let updates = encoded.repeat(limits::MEMBER_BATCH.div_ceil(encoded.len()) + extra).into();
+        let effects = Fixture::new().receive(Down::MembersBatch(MembersBatch { epoch: 5, seq: 1, updates }));
+        assert_eq!(closed(&effects).is_some(), extra == 1);
+    }
+}
+
+#[test]
 fn member_messages_are_numbered_without_gaps_and_acknowledged_in_order() {
     let full = |seq, id, name: &str, digest| {
         let content = Some(proto::v1::members::Content::Full(MembersFull { members: vec!["m".to_owned()] }));
-        Down::Members(Members { epoch: 5, seq, set_id: id, set_name: name.to_owned(), content, digest })
+        batch(5, seq, &Members { set_id: id, set_name: name.to_owned(), content, digest })
     };
     let right = || digest_prefix(members("s", ["m"]));
     let mut fixture = Fixture::new();
@@ -631,7 +676,7 @@ fn a_member_delta_defaults_to_the_previous_message_as_base() {
     let message = |seq, name: &str, base: Bytes, remove: Vec<u32>, all: &[&str]| {
         let content = Some(proto::v1::members::Content::Delta(MembersDelta { base, add: Vec::new(), remove }));
         let digest = digest_prefix(members("s", all.iter().copied()));
-        Down::Members(Members { epoch: 5, seq, set_id: 7, set_name: name.to_owned(), content, digest })
+        batch(5, seq, &Members { set_id: 7, set_name: name.to_owned(), content, digest })
     };
     let three = ["a", "b", "c"];
     let mut fixture = Fixture::new();
@@ -667,8 +712,8 @@ fn a_missing_member_base_requests_the_full_set() {
         MembersDelta { base: digest_prefix(Digest::of(b"base")), add: vec!["m".to_owned()], remove: Vec::new() };
     let content = Some(proto::v1::members::Content::Delta(delta));
     let digest = digest_prefix(members("s", ["m"]));
-    let message = Members { epoch: 5, seq: 1, set_id: 1, set_name: "s".to_owned(), content, digest };
-    let effects = fixture.receive(Down::Members(message));
+    let message = Members { set_id: 1, set_name: "s".to_owned(), content, digest };
+    let effects = fixture.receive(batch(5, 1, &message));
     assert!(matches!(effects[..], [Effect::Members { change: MembersChange::Delta { .. }, .. }]));
     let effects = fixture.input(Input::MembersBaseUnknown { set: Arc::from("s") });
     let messages = sent(&effects);
@@ -825,7 +870,7 @@ fn resyncing(same: bool) -> Fixture {
     assert_eq!(fixture.session.current_until(), None);
     let target = Some(Target { generation: 1, root: raw(fixture.volume.tree.root()) });
     let member_root = raw(if same { fixture.volume.member_tree.root() } else { MemberTree::default().root() });
-    let welcome = Welcome { epoch: 5, protocol: 1, heartbeat_ms: 5_000, target, member_root, ..Welcome::default() };
+    let welcome = Welcome { epoch: 5, protocol: 2, heartbeat_ms: 5_000, target, member_root, ..Welcome::default() };
     fixture.receive(Down::Welcome(welcome));
     fixture
 }
@@ -855,7 +900,7 @@ fn members_are_stale_until_the_missed_changes_are_applied() {
     for has_changed in [false, true] {
         let mut fixture = resyncing(false);
         heartbeat_at(&mut fixture, 0, Bytes::new());
-        fixture.receive(Down::Drop(Drop { epoch: 5, seq: 1, set_name: "s".to_owned() }));
+        fixture.receive(batch(5, 1, &drop_of("s")));
         fixture.volume.member_tree.insert("t".into(), members("t", []));
         if has_changed {
             heartbeat_at(&mut fixture, 1, raw(Digest::of(b"newer")));

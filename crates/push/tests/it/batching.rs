@@ -1,6 +1,6 @@
 //! Counts the messages and encodings that a burst of changes costs, with real sessions on both sides.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use proto::v1::agent_message::Message as Up;
@@ -27,21 +27,19 @@ struct Pair {
 }
 
 impl Pair {
-    /// Connects an agent that supports protocols up to `protocol`, and brings it up to date.
-    fn connect(fleet: &mut Fleet, volume: Volume, protocol: u32) -> Pair {
+    /// Connects an agent and brings it up to date.
+    fn connect(fleet: &mut Fleet, volume: Volume) -> Pair {
         let server = ServerSession::new(Agent { uid: "uid".into(), name: "agent".to_owned() }, Role::Leading, 0);
-        let agent = AgentSession::new(1 << 20);
+        let agent = AgentSession::new(limits::STAGING);
         let mut pair = Pair { now: 0, server, agent, volume, replies: Vec::new(), has_listed_sets: false };
         let facts = pair.volume.facts(1);
         pair.step_agent(agent_session::Input::Connected(facts));
-        let Some(Up::Hello(hello)) = &mut pair.replies[0].message else { panic!("Hello comes first") };
-        hello.protocol_max = protocol;
         pair.settle(fleet);
         pair
     }
 
     fn new(fleet: &mut Fleet) -> Pair {
-        Pair::connect(fleet, Volume::default(), limits::PROTOCOL.1)
+        Pair::connect(fleet, Volume::default())
     }
 
     fn step_agent(&mut self, input: agent_session::Input) {
@@ -114,6 +112,10 @@ fn endpoint(set: u64, serial: u64) -> FleetChange {
     }
 }
 
+fn endpoints(sets: std::ops::Range<u64>, serial: u64) -> FleetChange {
+    FleetChange { members: sets.flat_map(|set| endpoint(set, serial).members).collect(), ..FleetChange::default() }
+}
+
 fn route(number: u64) -> FleetChange {
     let item = Item { key: Key::new("fragment", &number.to_string()), body: "1".into(), secrets: Vec::new() };
     FleetChange { puts: vec![item], ..FleetChange::default() }
@@ -152,28 +154,7 @@ fn a_session_that_awaits_an_ack_has_no_interest_in_that_lane() {
 }
 
 #[test]
-fn a_batch_is_encoded_once_for_all_agents_in_the_same_state() {
-    let mut fleet = fleet();
-    let mut pairs: Vec<Pair> = (0..20).map(|_| Pair::new(&mut fleet)).collect();
-    // These reconnected, so their streams have not announced the names of the sets.
-    let reconnected = pairs.split_off(10).into_iter().map(|pair| Pair::connect(&mut fleet, pair.volume, 2));
-    pairs.extend(reconnected);
-    for (serial, encodings) in [(1, 2), (2, 1)] {
-        (0..30).for_each(|set| drop(fleet.publish(endpoint(set, serial))));
-        let messages: Vec<Down> = pairs.iter_mut().flat_map(|pair| pair.send(&mut fleet)).collect();
-        let address = |message: &Down| match message {
-            Down::MembersBatch(batch) => batch.updates.as_ptr(),
-            other => panic!("{other:?}"),
-        };
-        assert_eq!((messages.len(), messages.iter().map(address).collect::<BTreeSet<_>>().len()), (20, encodings));
-        for pair in pairs.iter_mut() {
-            assert_eq!(pair.settle(&mut fleet), (0, 1));
-        }
-    }
-}
-
-#[test]
-fn a_shared_batch_does_not_hide_a_deletion_from_an_agent_that_has_the_set() {
+fn a_deletion_shares_a_batch_and_goes_only_to_agents_that_have_the_set() {
     let mut fleet = fleet();
     let (mut has_it, mut lacks_it) = (Pair::new(&mut fleet), Pair::new(&mut fleet));
     fleet.publish(endpoint(SETS, 1));
@@ -184,7 +165,8 @@ fn a_shared_batch_does_not_hide_a_deletion_from_an_agent_that_has_the_set() {
     });
     fleet.publish(endpoint(0, 1));
     assert_eq!(lacks_it.settle(&mut fleet).0, 1);
-    assert_eq!(has_it.settle(&mut fleet).0, 2, "the batch and the Drop");
+    assert_eq!(has_it.settle(&mut fleet).0, 1);
+    assert_eq!([lacks_it, has_it].map(|pair| pair.server.member_updates_sent()), [SETS + 1, SETS + 3]);
 }
 
 #[test]
@@ -238,12 +220,11 @@ fn a_heartbeat_waits_for_the_next_batch_but_only_for_a_fifth_of_its_interval() {
 fn a_batch_is_limited_by_the_window_and_by_its_size() {
     let mut fleet = fleet();
     let mut pair = Pair::new(&mut fleet);
-    (0..=2 * limits::MEMBER_WINDOW).for_each(|set| drop(fleet.publish(endpoint(set, 1))));
-    assert_eq!(pair.settle(&mut fleet), (3, 3));
     let large: Arc<[Arc<str>]> = (0..limits::MEMBER_BATCH / 16).map(|n| format!("member-{n:06}:80").into()).collect();
-    let members = ["a", "b", "c"].map(|name| (name.into(), Some(Arc::clone(&large)))).into();
+    let members = (0..20).map(|name| (name.to_string().into(), Some(Arc::clone(&large)))).collect();
     fleet.publish(FleetChange { members, ..FleetChange::default() });
-    assert_eq!(pair.send(&mut fleet).len(), 3, "without waiting for an ACK");
+    assert_eq!(pair.send(&mut fleet).len(), 15, "sets of 36 KiB, without waiting for an ACK");
+    assert_eq!(pair.settle(&mut fleet), (5, 20));
 }
 
 #[test]
@@ -258,14 +239,49 @@ fn an_endpoint_change_takes_at_most_90_bytes() {
 }
 
 #[test]
-fn an_agent_of_protocol_1_gets_one_message_per_set() {
+fn thousands_of_missed_changes_and_deletions_take_one_round_trip() {
     let mut fleet = fleet();
-    let (mut old, mut new) = (Pair::connect(&mut fleet, Volume::default(), 1), Pair::new(&mut fleet));
-    (0..5).for_each(|set| drop(fleet.publish(endpoint(set, 1))));
-    assert_eq!(new.settle(&mut fleet), (1, 1));
-    let messages = old.send(&mut fleet);
-    assert!(messages.len() == 5 && messages.iter().all(|message| matches!(message, Down::Members(_))), "{messages:?}");
-    assert_eq!(old.settle(&mut fleet), (0, 5));
+    fleet.publish(endpoints(0..4_000, 1));
+    let mut pair = Pair::new(&mut fleet);
+    let mut change = endpoints(0..4_000, 2);
+    change.members.iter_mut().step_by(2).for_each(|(_, members)| *members = None);
+    fleet.publish(change);
+    assert!(pair.send(&mut fleet).len() < 10);
+    assert_eq!(pair.volume.member_tree.root(), fleet.members().root());
+}
+
+#[test]
+fn a_resync_delivers_more_keys_than_one_request_holds() {
+    let volume = Pair::new(&mut fleet()).volume;
+    let mut change = FleetChange::default();
+    for number in 0..2 * limits::BLOBS + 1 {
+        let secret = push::Secret::new(number.to_string().into_bytes());
+        let key = Key::new("certificate", &number.to_string());
+        change.puts.push(Item { key, body: "1".into(), secrets: vec![secret.digest()] });
+        change.secrets.push((secret.digest(), secret));
+    }
+    let mut restarted = Fleet::new(2);
+    restarted.publish(change);
+    assert_eq!(Pair::connect(&mut restarted, volume).volume.tree.len(), 2 * limits::BLOBS + 1);
+}
+
+#[test]
+fn a_reused_id_never_updates_the_set_that_had_it() {
+    // The agent misses no tombstone, or most of them.
+    for missed in [1, 7] {
+        let mut fleet = Fleet::new(1).with_sizes(limits::Sizes { tombstones: 2, ..Default::default() });
+        fleet.publish(route(0));
+        let mut pair = Pair::new(&mut fleet);
+        for set in 1..50 {
+            let mut change = endpoints(set - 1..set + 1, 1);
+            change.members[0].1 = None;
+            fleet.publish(change);
+            if set % missed == 0 {
+                pair.settle(&mut fleet);
+            }
+        }
+        assert!(!Pair::new(&mut fleet).has_listed_sets, "a new agent needs no tombstones");
+    }
 }
 
 /// Comparing the sets costs time for every set in a differing bucket, which is most of them after a few hundred
@@ -287,7 +303,7 @@ fn an_agent_with_a_recent_member_root_gets_what_it_missed_without_listing_its_se
         }
         follower.publish(endpoint(SETS, 1));
         follower.publish(FleetChange { members: vec![("shop/app-99:80/tcp".into(), None)], ..FleetChange::default() });
-        let pair = Pair::connect(&mut follower, volume, limits::PROTOCOL.1);
+        let pair = Pair::connect(&mut follower, volume);
         assert_eq!(pair.has_listed_sets, !is_recent, "after {missed} changes");
     }
 }

@@ -598,7 +598,7 @@ async fn an_unfinished_handshake_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_short_timeout_ends_with_the_tls_handshake() {
+async fn the_tls_handshake_and_the_stream_each_have_a_timeout() {
     let controller = Controller::start(&[]).await;
     let credentials = controller.good("uid-1");
     let times_out = async |listener: &TcpListener, limit| {
@@ -615,9 +615,9 @@ async fn the_short_timeout_ends_with_the_tls_handshake() {
     let acceptor = tokio_rustls::TlsAcceptor::from(controller.push_tls.load_full());
     let handshake = async { acceptor.accept(busy.accept().await.unwrap().0).await.unwrap() };
     let began = std::time::Instant::now();
-    let (what, _connection) = tokio::join!(times_out(&busy, client::CONNECT / 2), handshake);
+    let (what, _connection) = tokio::join!(times_out(&busy, Duration::from_secs(5)), handshake);
     assert_eq!(what, "opening the stream");
-    assert!(began.elapsed() >= client::CONNECT);
+    assert!(began.elapsed() >= Duration::from_secs(5));
 }
 
 #[tokio::test(flavor = "multi_thread")]

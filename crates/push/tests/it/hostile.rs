@@ -147,22 +147,23 @@ fn down() -> impl Strategy<Value = Down> {
         (0..5u64, bytes(), number()).prop_map(|(transfer, data, offset)| Down::Chunk(Chunk { transfer, data, offset })),
         (0..5u64).prop_map(|transfer| Down::Commit(Commit { transfer })),
         (0..5u64).prop_map(|transfer| Down::Abort(Abort { transfer, reason: String::new() })),
-        (number(), number(), 0..3u32, text(), content(), prefix()).prop_map(
-            |(epoch, seq, set_id, set_name, content, digest)| {
-                Down::Members(Members { epoch, seq, set_id, set_name, content, digest })
-            }
-        ),
         (number(), number(), prop::collection::vec((0..3u32, text(), content(), prefix()), 0..4), bytes()).prop_map(
             |(epoch, seq, updates, rest)| {
                 let encode = |(set_id, set_name, content, digest)| {
-                    let update = Members { set_id, set_name, content, digest, ..Members::default() };
+                    let update = Members { set_id, set_name, content, digest };
                     update.encode_length_delimited_to_vec()
                 };
                 let updates = updates.into_iter().flat_map(encode).chain(rest).collect();
                 Down::MembersBatch(MembersBatch { epoch, seq, updates })
             }
         ),
-        (number(), number(), text()).prop_map(|(epoch, seq, set_name)| Down::Drop(Drop { epoch, seq, set_name })),
+        (number(), number(), 0..3u32, text(), content(), prefix()).prop_map(
+            |(epoch, seq, set_id, set_name, content, digest)| {
+                let content = content.or(Some(members::Content::Drop(MembersDrop {})));
+                let updates = Members { set_id, set_name, content, digest }.encode_length_delimited_to_vec().into();
+                Down::MembersBatch(MembersBatch { epoch, seq, updates })
+            }
+        ),
         (number(), target(), number(), digest()).prop_map(|(epoch, target, member_seq, member_root)| {
             Down::Heartbeat(Heartbeat { epoch, target, member_seq, member_root, sample_traffic: member_seq % 2 == 1 })
         }),
@@ -186,7 +187,7 @@ proptest! {
         let mut now = 0;
         if polite {
             let member_root = raw(&proxy_api::MemberTree::default().root());
-            let hello = Hello { protocol_min: 1, protocol_max: 1, member_root, ..Hello::default() };
+            let hello = Hello { protocol_min: 2, protocol_max: 2, member_root, ..Hello::default() };
             let message = AgentMessage { message: Some(Up::Hello(hello)), ..Default::default() };
             session.step(now, server_session::Input::Received(message), &mut fleet);
         }
@@ -217,7 +218,7 @@ proptest! {
         session.step(now, Input::Connected(volume.facts(1)), &volume);
         let welcome = Welcome {
             epoch: 2,
-            protocol: 1,
+            protocol: 2,
             heartbeat_ms: 5_000,
             target: Some(Target { generation: 1, root: raw(&Digest::of(b"t")) }),
             member_root: raw(&proxy_api::MemberTree::default().root()),
@@ -282,7 +283,7 @@ proptest! {
         };
         let empty = raw(&proxy_api::Tree::default().root());
         let target = Some(Target { generation: 1, root: raw(&Digest::of(b"t")) });
-        receive(Down::Welcome(Welcome { epoch: 1, protocol: 1, target, member_root: empty.clone(), ..Welcome::default() }));
+        receive(Down::Welcome(Welcome { epoch: 1, protocol: 2, target, member_root: empty.clone(), ..Welcome::default() }));
         let version = Some(Version { epoch: 1, generation: 1 });
         let root = raw(&Digest::of(b"t"));
         let bytes = data.len() as u64;

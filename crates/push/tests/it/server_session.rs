@@ -11,8 +11,12 @@ use proto::v1::{
 };
 use proxy_api::{Digest, Key, MemberTree, Tree};
 use push::fleet::{Admission, Fleet, FleetChange, Item};
+use push::limits::Sizes;
 use push::server_session::{Agent, Close, Event, Input, Role, ServerSession};
 use push::{Secret, Version, limits};
+
+/// Room for about 150 empty member sets.
+const WINDOW: usize = 4_096;
 
 /// One agent, one fleet, one clock.
 struct Fixture {
@@ -28,8 +32,8 @@ fn raw(digest: Digest) -> Bytes {
 
 fn hello() -> Hello {
     Hello {
-        protocol_min: 1,
-        protocol_max: 1,
+        protocol_min: 2,
+        protocol_max: 2,
         schema_version: 1,
         member_root: raw(MemberTree::default().root()),
         ..Hello::default()
@@ -52,7 +56,8 @@ fn gone(name: &str) -> FleetChange {
 
 impl Fixture {
     fn new(change: FleetChange) -> Fixture {
-        let mut fleet = Fleet::new(5);
+        // One update per batch makes their order visible. `batching` tests larger ones.
+        let mut fleet = Fleet::new(5).with_sizes(Sizes { member_batch: 1, member_window: WINDOW, ..Sizes::default() });
         fleet.publish(change);
         Fixture::with(fleet)
     }
@@ -121,6 +126,23 @@ impl Fixture {
     }
 }
 
+/// Returns the member updates among messages.
+fn updates<'a>(messages: impl IntoIterator<Item = &'a Down>) -> Vec<Members> {
+    let mut all = Vec::new();
+    for message in messages {
+        let Down::MembersBatch(batch) = message else { continue };
+        let mut bytes = &batch.updates[..];
+        while !bytes.is_empty() {
+            all.push(prost::Message::decode_length_delimited(&mut bytes).unwrap());
+        }
+    }
+    all
+}
+
+fn is_drop(update: &Members) -> bool {
+    matches!(update.content, Some(members::Content::Drop(_)))
+}
+
 fn name(message: &Down) -> &'static str {
     match message {
         Down::Welcome(_) => "Welcome",
@@ -134,9 +156,8 @@ fn name(message: &Down) -> &'static str {
         Down::Chunk(_) => "Chunk",
         Down::Commit(_) => "Commit",
         Down::Abort(_) => "Abort",
-        Down::Members(_) => "Members",
-        Down::MembersBatch(_) => "MembersBatch",
-        Down::Drop(_) => "Drop",
+        Down::MembersBatch(_) if updates([message]).iter().any(is_drop) => "Drop",
+        Down::MembersBatch(_) => "Members",
         Down::Heartbeat(_) => "Heartbeat",
         Down::SendBuckets(_) => "SendBuckets",
         Down::SendMemberBuckets(_) => "SendMemberBuckets",
@@ -593,10 +614,7 @@ fn members_precede_the_configuration_that_references_them() {
     assert_eq!(messages[..begin].iter().filter(|message| name(message) == "Members").count(), 6);
     let Down::Begin(begin) = &messages[begin] else { panic!() };
     assert_eq!(begin.member_seq, 6);
-    let empty = messages.iter().find_map(|message| match message {
-        Down::Members(members) if members.set_name == "late" => members.content.clone(),
-        _ => None,
-    });
+    let empty = updates(&messages).into_iter().find(|update| update.set_name == "late").unwrap().content;
     assert_eq!(
         empty,
         Some(members::Content::Full(proto::v1::MembersFull { members: Vec::new() })),
@@ -605,15 +623,57 @@ fn members_precede_the_configuration_that_references_them() {
 }
 
 #[test]
-fn a_stuck_member_lane_delays_a_configuration_by_at_most_a_second() {
-    let mut fixture = Fixture::new(FleetChange::default());
+fn the_first_configuration_waits_for_the_sets_at_hello_and_for_no_later_churn() {
+    let mut fixture = Fixture::new(put("a", "0"));
+    for n in 0..1_000 {
+        fixture.fleet.publish(set(&format!("old-{n}"), &[]));
+    }
+    fixture.receive(Up::Hello(hello()));
+
+    let mut messages = Vec::new();
+    let mut round = 0;
+    while !messages.iter().any(|message| name(message) == "Begin") {
+        round += 1;
+        assert!(round < 20, "the wait does not end");
+        // Each round changes and adds more sets than the window holds.
+        for n in 0..300 {
+            fixture.fleet.publish(set(&format!("old-{}", 999 - n), &[&format!("{round}")]));
+            fixture.fleet.publish(set(&format!("new-{round}-{n}"), &[]));
+        }
+        fixture.fleet.publish(put("a", &round.to_string()));
+        fixture.later(2 * limits::MEMBER_WAIT_MS);
+        fixture.ack(fixture.session.member_updates_sent());
+        messages.extend(fixture.poll_all());
+    }
+    let before = updates(messages.iter().take_while(|message| name(message) != "Begin"));
+    assert_eq!(before.iter().filter(|update| update.set_name.starts_with("old-")).count(), 1_000);
+}
+
+#[test]
+fn the_controllers_own_delay_postpones_the_heartbeat_timeout() {
+    let mut fixture = Fixture::new(put("a", "1"));
+    fixture.receive(Up::Hello(hello()));
+    fixture.poll_all();
+    fixture.applied();
+    fixture.now += limits::MISSES * limits::HEARTBEAT_MS;
+    fixture.session.discount_delay(fixture.now, 7_000);
+    fixture.later(6_999);
+    assert_eq!(fixture.closed(), None);
+    fixture.later(1);
+    assert_eq!(fixture.closed(), Some(&Close::Silent));
+}
+
+#[test]
+fn a_stuck_member_lane_delays_a_later_configuration_by_at_most_a_second() {
+    let mut fixture = Fixture::new(put("a", "0"));
+    fixture.receive(Up::Hello(hello()));
+    fixture.poll_all();
+    fixture.applied();
     for n in 0..300 {
         fixture.fleet.publish(set(&format!("s{n}"), &[]));
     }
     fixture.fleet.publish(put("a", "1"));
-    fixture.receive(Up::Hello(hello()));
     let names = fixture.names();
-    assert_eq!(names.iter().filter(|name| **name == "Members").count() as u64, limits::MEMBER_WINDOW, "bounded");
     assert!(!names.contains(&"Begin"));
     assert!(fixture.session.deadline().unwrap() <= fixture.now + limits::MEMBER_WAIT_MS);
     fixture.later(limits::MEMBER_WAIT_MS);
@@ -631,7 +691,7 @@ fn a_second_message_for_a_set_is_short_and_only_the_newest_state_is_sent() {
     fixture.ack(1);
     fixture.fleet.publish(set("namespace/service:8080/tcp", &all[1..]));
     let messages = fixture.poll_all();
-    let [Down::Members(message)] = &messages[..] else { panic!("{messages:?}") };
+    let [message] = &updates(&messages)[..] else { panic!("{messages:?}") };
     assert!(message.set_name.is_empty());
     let Some(members::Content::Delta(delta)) = &message.content else { panic!() };
     assert_eq!((delta.add.len(), delta.remove.len()), (0, 1));
@@ -667,7 +727,7 @@ fn update_size_is_independent_of_fleet_size() {
     fixture.poll_all();
     fixture.fleet.publish(set("namespace/service:8080/tcp", &["10.0.0.17:8080", "11.0.201.1:8080"]));
     let messages = fixture.poll_all();
-    let [Down::Members(_)] = &messages[..] else { panic!("{messages:?}") };
+    let [Down::MembersBatch(_)] = &messages[..] else { panic!("{messages:?}") };
     let bytes =
         prost::Message::encoded_len(&ControllerMessage { message: Some(messages[0].clone()), ..Default::default() })
             + FRAMES;
@@ -696,14 +756,14 @@ fn a_member_delta_is_based_on_the_last_sent_state() {
     fixture.fleet.publish(set("one", &all[1..]));
     fixture.fleet.publish(set("other", &all[1..]));
     fixture.fleet.publish(set("one", &all[2..]));
-    let removed = |messages: &[Down]| -> Vec<usize> {
-        let of = |message: &Down| match message {
-            Down::Members(Members { content: Some(members::Content::Delta(delta)), .. }) => delta.remove.len(),
+    let removed = |messages: &[Members]| -> Vec<usize> {
+        let of = |message: &Members| match message {
+            Members { content: Some(members::Content::Delta(delta)), .. } => delta.remove.len(),
             other => panic!("{other:?}"),
         };
         messages.iter().map(of).collect()
     };
-    assert_eq!(removed(&fixture.poll_all()), [1, 2], "the other one, then both steps of the one");
+    assert_eq!(removed(&updates(&fixture.poll_all())), [1, 2], "the other one, then both steps of the one");
     // The same while the stream is never up to date: a change comes between any two messages.
     fixture.ack(4);
     let mut messages = Vec::new();
@@ -712,11 +772,9 @@ fn a_member_delta_is_based_on_the_last_sent_state() {
         fixture.fleet.publish(set("other", &all[step - 1..]));
         messages.extend(fixture.session.poll(fixture.now, &mut fixture.fleet).and_then(|message| message.message));
     }
-    let one = messages.iter().filter(|message| matches!(message, Down::Members(members) if members.set_id == 0));
-    let one: Vec<Down> = one
-        .cloned()
-        .chain(fixture.poll_all().into_iter().filter(|m| matches!(m, Down::Members(m) if m.set_id == 0)))
-        .collect();
+    messages.extend(fixture.poll_all());
+    let mut one = updates(&messages);
+    one.retain(|update| update.set_id == 0);
     assert_eq!(removed(&one).iter().sum::<usize>(), 3, "every member goes once: {one:?}");
 }
 
@@ -725,13 +783,14 @@ fn an_ack_reopens_a_full_window() {
     let mut fixture = Fixture::new(FleetChange::default());
     fixture.receive(Up::Hello(hello()));
     fixture.poll_all();
-    for n in 0..2 * limits::MEMBER_WINDOW {
+    for n in 0..1_000 {
         fixture.fleet.publish(set(&format!("t{n}"), &[]));
     }
-    assert_eq!(fixture.names().len() as u64, limits::MEMBER_WINDOW, "the window is full");
+    let bytes: usize = updates(&fixture.poll_all()).iter().map(|it| prost::Message::encoded_len(it) + 1).sum();
+    assert!((WINDOW..WINDOW + 32).contains(&bytes), "{bytes} bytes");
     assert!(!fixture.session.interest().members);
-    fixture.ack(1);
-    assert_eq!(fixture.names(), ["Members"]);
+    fixture.ack(10);
+    assert!((8..=10).contains(&updates(&fixture.poll_all()).len()));
 }
 
 #[test]
@@ -844,7 +903,7 @@ fn a_set_that_changes_while_its_pool_waits_to_be_sent_still_comes_before_it() {
     let names: Vec<_> = messages.iter().map(name).collect();
     let before: Vec<_> = names.iter().take_while(|name| **name != "Begin").collect();
     assert_eq!(before.len(), 2, "b and c come before the pools over them: {names:?}");
-    let b = messages.iter().filter(|message| matches!(message, Down::Members(members) if members.set_name == "b"));
+    let b = updates(&messages).into_iter().filter(|update| update.set_name == "b");
     assert_eq!(b.count(), 1, "b comes once: {names:?}");
     // A set that was deleted before its turn is not sent.
     fixture.applied();
@@ -854,7 +913,7 @@ fn a_set_that_changes_while_its_pool_waits_to_be_sent_still_comes_before_it() {
     fixture.fleet.publish(set("e", &["10.0.0.2:80"]));
     fixture.fleet.publish(FleetChange { removes: vec![Key::new("fragment", "more")], ..gone("e") });
     let messages = fixture.poll_all();
-    assert!(messages.iter().all(|message| !matches!(message, Down::Members(m) if m.set_name == "e")), "{messages:?}");
+    assert!(updates(&messages).iter().all(|update| update.set_name != "e"), "{messages:?}");
 }
 
 #[test]
@@ -877,6 +936,7 @@ fn sets_that_differ_after_a_reconnect_are_found_bucket_by_bucket() {
     // A change is sent immediately, even during a resync.
     fixture.fleet.publish(set("s1", &["10.9.9.9:80"]));
     assert_eq!(fixture.names(), ["Members"]);
+    fixture.ack(1);
     fixture.receive(Up::MemberBuckets(MemberBuckets { bucket_digests }));
     let mut messages = fixture.poll_all();
     let Down::SendMemberSets(question) = messages.remove(0) else { panic!("{messages:?}") };
@@ -884,16 +944,10 @@ fn sets_that_differ_after_a_reconnect_are_found_bucket_by_bucket() {
     let sets = question.buckets.iter().flat_map(|number| tree.bucket(*number)).collect::<Vec<_>>();
     let sets =
         sets.into_iter().map(|(name, digest)| proto::v1::MemberSet { name: name.to_string(), digest: raw(*digest) });
+    fixture.ack(fixture.session.member_updates_sent());
     fixture.receive(Up::MemberSets(proto::v1::MemberSets { sets: sets.collect(), last: true }));
     messages.extend(fixture.poll_all());
-    let mut sent: Vec<&str> = messages
-        .iter()
-        .map(|message| match message {
-            Down::Members(members) => &*members.set_name,
-            Down::Drop(drop) => &*drop.set_name,
-            other => panic!("{other:?}"),
-        })
-        .collect();
+    let mut sent: Vec<_> = updates(&messages).into_iter().map(|update| update.set_name).collect();
     sent.sort_unstable();
     // s1 again: its bucket was looked at before its change arrived, or its name is known already.
     sent.retain(|name| !name.is_empty() && *name != "s1");
@@ -925,12 +979,9 @@ fn an_agent_whose_member_root_this_leader_never_published_gets_only_what_changed
     assert_eq!(fixture.names(), ["Welcome", "SendMemberBuckets"]);
     let bucket_digests = tree.bucket_digests().iter().flat_map(|digest| digest.0).collect();
     fixture.receive(Up::MemberBuckets(MemberBuckets { bucket_digests }));
-    let describe = |message: &Down| match message {
-        Down::Members(members) => members.set_name.clone(),
-        Down::Drop(drop) => format!("drop {}", drop.set_name),
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(fixture.poll_all().iter().map(describe).collect::<Vec<_>>(), ["drop s3", "new", "s2", "s4"]);
+    let sent = updates(&fixture.poll_all());
+    let sent: Vec<_> = sent.iter().map(|update| (&*update.set_name, is_drop(update))).collect();
+    assert_eq!(sent, [("s3", true), ("s2", false), ("s4", false), ("new", false)]);
 }
 
 #[test]
@@ -942,7 +993,7 @@ fn a_missing_base_resends_the_full_set_unless_it_was_rejected() {
     fixture.applied();
     fixture.receive(Up::MembersResync(MembersResync { set_name: "s".to_owned() }));
     let messages = fixture.poll_all();
-    let [Down::Members(members)] = &messages[..] else { panic!("{messages:?}") };
+    let [members] = &updates(&messages)[..] else { panic!("{messages:?}") };
     assert!(matches!(members.content, Some(members::Content::Full(_))));
     let refused =
         MembersRefused { seq: 2, set_name: "s".to_owned(), code: "crashed".to_owned(), message: String::new() };
@@ -1066,16 +1117,28 @@ fn unserved_agents_receive_an_explicit_reason() {
     let messages = fixture.poll_all();
     let [Down::NotLeader(response)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!((&*response.leader_address, response.retry_ms), ("10.0.0.1:1", 70));
+}
 
-    let mut fleet = Fleet::new(5).with_admission(Arc::new(Admission::new(2)));
-    fleet.publish(put("a", "1"));
-    let places: Vec<_> = (0..2).filter_map(|_| fleet.admission().admit(true)).collect();
-    let mut fixture = Fixture::with(fleet);
-    fixture.receive(Up::Hello(hello()));
-    let messages = fixture.poll_all();
-    let [Down::RetryAfter(response)] = &messages[..] else { panic!("{messages:?}") };
-    assert!((200..2_000).contains(&response.ms));
-    drop(places);
+#[test]
+fn an_agent_without_a_permit_keeps_its_stream_and_gets_endpoints_if_it_serves() {
+    let applied = Some(Version::new(4, 1).to_wire());
+    let serving = Hello { applied, applied_root: raw(Digest::of(b"unknown")), ..hello() };
+    let cases: [(_, &[_], &[_]); 2] =
+        [(hello(), &["Welcome"], &["Members", "Begin"]), (serving, &["Welcome", "Members"], &["SendBuckets"])];
+    for (hello, without_permit, with_permit) in cases {
+        let mut fleet = Fleet::new(5).with_admission(Arc::new(Admission::new(2)));
+        fleet.publish(FleetChange { members: set("s", &[]).members, ..put("a", "1") });
+        let permits: Vec<_> = (0..2).filter_map(|_| fleet.admission().admit(true)).collect();
+        let mut fixture = Fixture::with(fleet);
+        fixture.receive(Up::Hello(hello));
+        fixture.later(1_000);
+        assert_eq!(fixture.names(), without_permit);
+
+        drop(permits);
+        fixture.later(1_000);
+        assert_eq!(fixture.names(), with_permit);
+        assert_eq!(fixture.events.iter().filter(|event| **event == Event::AwaitsPermit).count(), 1);
+    }
 }
 
 #[test]
@@ -1254,13 +1317,7 @@ fn an_oversized_set_is_reported_and_blocks_nothing() {
     fixture.fleet.publish(set("small", &["10.0.0.1:80"]));
     fixture.receive(Up::Hello(hello()));
     let messages = fixture.poll_all();
-    let sets: Vec<&str> = messages
-        .iter()
-        .filter_map(|message| match message {
-            Down::Members(members) => Some(&*members.set_name),
-            _ => None,
-        })
-        .collect();
+    let sets: Vec<_> = updates(&messages).into_iter().map(|update| update.set_name).collect();
     assert_eq!(sets, ["small"]);
     assert!(messages.iter().any(|message| name(message) == "Begin"));
     let reported = |event: &&Event| matches!(event, Event::MembersRefused { set, .. } if set == "huge");

@@ -30,7 +30,7 @@ pub(crate) async fn enroll(environment: &Environment, number: usize) -> Result<C
 /// Connects and sends a Hello with the state in `runs`.
 pub(crate) async fn connect(credentials: &Credentials, runs: Hello) -> Result<Link> {
     let link = client::connect(&format!("{}:{PUSH}", advertised_ip(1)), credentials).await?;
-    let hello = Hello { protocol_min: 1, protocol_max: 1, schema_version: 1, member_root: no_members(), ..runs };
+    let hello = Hello { protocol_min: 2, protocol_max: 2, schema_version: 1, member_root: no_members(), ..runs };
     send_message(&link, Up::Hello(hello)).await?;
     Ok(link)
 }
@@ -45,7 +45,12 @@ pub(crate) async fn acknowledge(mut link: Link, contexts: Arc<Mutex<Vec<String>>
                 root = begin.root;
                 Up::Applied(Applied { version: begin.version, root: root.clone(), ..Applied::default() })
             }
-            Some(Down::Members(set)) => Up::MembersAck(MembersAck { seq: set.seq }),
+            Some(Down::MembersBatch(mut batch)) => {
+                let decode =
+                    || <proto::v1::Members as prost::Message>::decode_length_delimited(&mut batch.updates).ok();
+                let updates = std::iter::from_fn(decode).count() as u64;
+                Up::MembersAck(MembersAck { seq: batch.seq + updates - 1 })
+            }
             Some(Down::Heartbeat(_)) => Up::HeartbeatReply(HeartbeatReply {
                 root: root.clone(),
                 member_root: no_members(),
