@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use controller::leader::election::Evidence;
 use controller::pipeline::StoredState;
+use push::limits::Sizes;
 use push::server_session::Role;
 use testkit::Rng;
 
@@ -43,6 +44,8 @@ pub(crate) struct Control {
     proxy_pods: Vec<Arc<str>>,
     rates: (u64, u64),
     born: u64,
+    /// The sizes of the controllers that start from now on.
+    pub(crate) sizes: Sizes,
 }
 
 impl Control {
@@ -62,6 +65,7 @@ impl Control {
             proxy_pods: Vec::new(),
             rates: if rng.one_in(2) { ALIKE } else { ANY },
             born: 0,
+            sizes: Sizes::default(),
         }
     }
 
@@ -148,7 +152,9 @@ impl Control {
             if pod.process.is_none() && now >= pod.starts_at {
                 self.born += 1;
                 let late = rng.one_in(4);
-                pod.process = Some(Candidate::new(self.born, moment.ms, &pod.saved, late, rng));
+                let process = Candidate::new(self.born, moment.ms, &pod.saved, late, rng);
+                process.pipeline.set_sizes(self.sizes);
+                pod.process = Some(process);
                 busy = true;
             }
             let Some(process) = pod.process.as_mut().filter(|process| !process.is_paused(now)) else { continue };

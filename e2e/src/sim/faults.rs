@@ -54,7 +54,7 @@ pub(crate) struct Faults {
     pub(crate) forget: u64,
     /// A volume is full for a while.
     pub(crate) full: u64,
-    /// A reload takes very long.
+    /// A reload takes very long. A member update does so 20 times as often.
     pub(crate) stuck: u64,
 }
 

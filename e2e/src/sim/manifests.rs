@@ -41,10 +41,10 @@ pub(crate) fn first() -> Objects {
     put(&mut objects, class());
     block_user_agent(&mut objects, "old-bot");
     for (fleet, namespaces) in NAMESPACES.iter().enumerate() {
-        for namespace in namespaces {
+        for (pair, namespace) in namespaces.iter().enumerate() {
             put(&mut objects, service(namespace, "kept"));
             put(&mut objects, slice(namespace, "kept", &[address(0)]));
-            put(&mut objects, secret(namespace, "kept-tls", 0));
+            put(&mut objects, secret(namespace, "kept-tls", pair));
             put(&mut objects, kept(fleet, namespace, 0));
             for name in ["s0", DEADLY, UNBUILT] {
                 put(&mut objects, service(namespace, name));

@@ -17,6 +17,7 @@ mod pipeline;
 mod proxy;
 mod rollouts;
 mod scenarios;
+mod sizes;
 mod watches;
 
 use proto::v1::agent_message::Message as ToController;
@@ -132,6 +133,12 @@ impl Simulation {
         Simulation { now, rng, faults, poison, objects, mark: 0, control, nodes, readings, messages: 0 }
     }
 
+    /// Replaces the protocol's sizes and counts with values drawn from the seed, most of them tiny.
+    pub fn with_tiny_sizes(mut self) -> Simulation {
+        self.control.sizes = sizes::draw(&mut self.rng);
+        self
+    }
+
     /// Injects faults and edits for `turns` turns, and then waits for convergence.
     ///
     /// # Errors
@@ -142,6 +149,9 @@ impl Simulation {
             self.inject_faults();
             if self.rng.one_in(6) {
                 self.edit(self.poison);
+            }
+            if self.rng.one_in(100) {
+                self.add_pod();
             }
             if self.rng.one_in(150) {
                 let user_agent = *self.rng.pick(&[manifests::HARMFUL, "old-bot", "new-bot"]);
@@ -173,6 +183,10 @@ impl Simulation {
         }
     }
 
+    fn add_pod(&mut self) {
+        self.nodes.push(Node::new(0, self.nodes.len(), &mut self.readings));
+    }
+
     fn edit(&mut self, poison: bool) {
         manifests::edit(&mut self.rng, &mut self.objects, poison, &mut self.mark);
     }
@@ -194,6 +208,7 @@ impl Simulation {
                 node.set_full(false);
             }
             node.reload_ms = if rng.one_in(faults.stuck) { 1_000 + rng.below(30_000) } else { 1 + rng.below(30) };
+            node.member_ms = if rng.one_in(faults.stuck / 20) { rng.below(3_000) } else { 0 };
             if let Some(stream) = &mut node.stream {
                 stream.dead_link |= rng.one_in(faults.dead_link);
                 if rng.one_in(faults.slow) {
@@ -286,6 +301,7 @@ impl Simulation {
         for event in events {
             candidate.event(&fleet, &node.name, stream.session, event);
         }
+        candidate.pipeline.with(&fleet, |fleet| stream.observe_sets(fleet));
         control.ledger.overtaken += beyond as u64;
         if let Some(epoch) = acts {
             control.ledger.acts(number, epoch, forgot);
@@ -301,6 +317,7 @@ impl Simulation {
     fn connect(&mut self, at: usize) {
         let Simulation { now, rng, nodes, control, .. } = self;
         let node = &mut nodes[at];
+        node.sizes = control.sizes;
         let sent = node.sent_to.take().and_then(|number| control.get_mut(number).map(|process| process.number));
         let numbers: Vec<u64> = control.running().map(|process| process.number).collect();
         if numbers.is_empty() {
@@ -321,6 +338,7 @@ impl Simulation {
         for node in &mut self.nodes {
             node.set_full(false);
             node.reload_ms = 1;
+            node.member_ms = 0;
         }
         let start = self.now;
         loop {
@@ -396,14 +414,7 @@ impl Simulation {
 fn is_act(message: &ControllerMessage) -> bool {
     matches!(
         message.message,
-        Some(
-            ToAgent::Welcome(_)
-                | ToAgent::Begin(_)
-                | ToAgent::Commit(_)
-                | ToAgent::Members(_)
-                | ToAgent::MembersBatch(_)
-                | ToAgent::Drop(_)
-        )
+        Some(ToAgent::Welcome(_) | ToAgent::Begin(_) | ToAgent::Commit(_) | ToAgent::MembersBatch(_))
     )
 }
 

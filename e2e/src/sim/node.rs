@@ -9,6 +9,7 @@ use proto::v1::{AgentMessage, ControllerMessage};
 use proxy_api::{Digest, Key};
 use push::Version;
 use push::agent_session::{self as session, Timings};
+use push::limits::Sizes;
 use push::server_session::{Role, ServerSession};
 use testkit::Rng;
 use translate::FleetName;
@@ -49,6 +50,8 @@ pub(crate) struct Stream {
     leaves_at: Option<u64>,
     /// A transfer is neither acknowledged nor aborted.
     pub(crate) unanswered: bool,
+    /// The member sets that have existed ever since the stream opened.
+    lasting_sets: Option<BTreeSet<Arc<str>>>,
 }
 
 pub(crate) struct Node {
@@ -97,6 +100,9 @@ pub(crate) struct Node {
     pub(crate) in_order: bool,
     /// Whether the run has no faults.
     pub(crate) calm: bool,
+    pub(crate) sizes: Sizes,
+    /// How much longer than usual a member update takes.
+    pub(crate) member_ms: u64,
 }
 
 impl Node {
@@ -128,6 +134,8 @@ impl Node {
             counted: true,
             in_order: true,
             calm: false,
+            sizes: Sizes::default(),
+            member_ms: 0,
         };
         let mut calm = Rng::new(0);
         node.agent.core.set_journal_floor(FLOOR);
@@ -326,7 +334,9 @@ impl Node {
             announced_role,
             leaves_at: None,
             unanswered: false,
+            lasting_sets: None,
         });
+        self.agent.sizes = self.sizes;
         self.feed(now, Event::Connected { response_ms: ANSWER_MS }, rng, faults, readings);
         true
     }
@@ -343,6 +353,9 @@ impl Node {
         {
             match (output, &mut self.stream) {
                 (Output::Core(effect), _) => self.perform(now, effect, rng, faults, readings),
+                (Output::Queued(Input::Transfer(_)), Some(stream)) if self.proxy.state.is_empty() => {
+                    stream.assert_has_lasting_sets(&self.name, &self.proxy);
+                }
                 (Output::Queued(Input::Members(change)), _) => {
                     if let Some((what, mark)) = marks_of(&change.set, &change.change) {
                         self.mark(what, mark);
@@ -448,6 +461,7 @@ impl Node {
             }
             other => panic!("{other:?} is an effect on files"),
         };
-        self.completions.push_back((soon, completion));
+        let is_update = matches!(completion, Input::MembersUpdated(_) | Input::MemberSetsPut(_));
+        self.completions.push_back((soon + if is_update { self.member_ms } else { 0 }, completion));
     }
 }

@@ -13,7 +13,8 @@ use controller::source::Listing;
 use controller::source::cluster::Output;
 use proxy_api::Key;
 use proxy_api::digest::leaf;
-use push::fleet::Fleet;
+use push::fleet::{Admission, Fleet};
+use push::limits::Sizes;
 use push::server_session::Role;
 use status::RolloutState;
 use translate::{Change, Engine, FleetName, Object};
@@ -49,6 +50,15 @@ impl Pipeline {
             gates: DeletionGuard::new(&api::KINDS, before, false),
             translator: Translator::new(manifests::settings()),
             published: false,
+        }
+    }
+
+    /// Replaces the fleets, which must be unpublished. A small window comes with the fewest permits.
+    pub(crate) fn set_sizes(&self, sizes: Sizes) {
+        let is_small = sizes.member_window < Sizes::default().member_window;
+        let admission = Arc::new(if is_small { Admission::new(2) } else { Admission::default() });
+        for name in manifests::fleets() {
+            self.with(&name, |fleet| *fleet = Fleet::new(0).with_sizes(sizes).with_admission(Arc::clone(&admission)));
         }
     }
 

@@ -17,7 +17,11 @@ fn number(name: &str) -> Option<u64> {
 }
 
 fn run(seed: u64) -> Result<Tally, String> {
-    let outcome = catch_unwind(|| Simulation::new(seed).run(TURNS, AGREE_MS).map(|done| done.tally()));
+    let outcome = catch_unwind(|| {
+        let simulation = Simulation::new(seed);
+        let simulation = if seed.is_multiple_of(4) { simulation } else { simulation.with_tiny_sizes() };
+        simulation.run(TURNS, AGREE_MS).map(|done| done.tally())
+    });
     outcome.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         Err(text.or_else(|| panic.downcast_ref::<&str>().map(|s| (*s).to_owned())).unwrap_or_default())
