@@ -21,6 +21,7 @@ impl Attempts {
             return;
         }
         let address = attempt.address.push.clone();
+        tracing::debug!(controller = %address, "connecting");
         self.0.push((attempt, Box::pin(async move { client::connect(&address, &credentials).await })));
     }
 

@@ -70,7 +70,7 @@ fn ingress(name: &str, host: &str, paths: &[String]) -> Value {
 }
 
 /// Calls `write` for each number, 16 at a time.
-pub async fn concurrently(numbers: Range<u64>, write: impl AsyncFn(u64) -> Result<()>) -> Result<()> {
+pub async fn concurrently(numbers: impl Iterator<Item = u64>, write: impl AsyncFn(u64) -> Result<()>) -> Result<()> {
     stream::iter(numbers).map(|number| write(number)).buffer_unordered(AT_ONCE).try_collect().await
 }
 

@@ -1,12 +1,13 @@
 //! Holds the member sets of a swarm agent.
 //!
 //! One thread runs thousands of agents, and all of them pass through the same states. The result of each update and
-//! each root is therefore computed and verified once, and one digest tree serves whichever agent needs it.
+//! the digest of each bucket are therefore computed once. A checksum of its sets identifies the state of a bucket.
 
 use std::sync::{Arc, LazyLock};
 
 use foldhash::HashMap;
 use parking_lot::Mutex;
+use proxy_api::digest::{Bucketed, root_of};
 use proxy_api::members::MemberSet;
 use proxy_api::packed::{Digests, KeyRef};
 use proxy_api::{Digest, MemberTree};
@@ -23,6 +24,7 @@ pub(super) struct SharedSet {
     name: Arc<str>,
     /// The position of this name in every agent's list of sets.
     slot: usize,
+    bucket: u8,
     set: MemberSet,
     /// The highest serial number among the members.
     serial: u64,
@@ -43,10 +45,10 @@ struct Cache {
     slots: HashMap<Arc<str>, usize>,
     results: HashMap<Transition, (MembersChange, Arc<SharedSet>)>,
     /// Member roots by [`SwarmMembers::checksum`].
-    roots: HashMap<[u8; 32], Digest>,
-    tree: MemberTree,
-    /// The sets that `tree` currently describes.
-    in_tree: SwarmMembers,
+    roots: HashMap<u64, Digest>,
+    /// The digests of buckets by their checksums.
+    buckets: HashMap<u64, Digest>,
+    slots_by_bucket: HashMap<u8, Vec<usize>>,
 }
 
 static CACHE: LazyLock<Mutex<Cache>> = LazyLock::new(Mutex::default);
@@ -62,6 +64,9 @@ impl Cache {
     ) -> Option<Arc<SharedSet>> {
         let next = self.slots.len();
         let slot = *self.slots.entry(Arc::clone(name)).or_insert(next);
+        if slot == next {
+            self.slots_by_bucket.entry(name.bucket_number()).or_default().push(slot);
+        }
         let old = members.get(slot).map(|old| &old.set);
         let transition = (old.map(|old| old.digest), digest);
         if let Some((known, shared)) = self.results.get(&transition)
@@ -71,8 +76,13 @@ impl Cache {
             return Some(Arc::clone(shared));
         }
         let set = change.result(name, old).filter(|set| digest.fits(&set.digest))?;
-        let shared =
-            Arc::new(SharedSet { name: Arc::clone(name), slot, serial: manifest_set::highest_serial(&set), set });
+        let shared = Arc::new(SharedSet {
+            name: Arc::clone(name),
+            slot,
+            bucket: name.bucket_number(),
+            serial: manifest_set::highest_serial(&set),
+            set,
+        });
         if self.results.len() >= CACHED {
             self.results.clear();
         }
@@ -80,21 +90,28 @@ impl Cache {
         Some(shared)
     }
 
-    /// Updates the tree to describe `members`.
-    fn tree_of(&mut self, members: &SwarmMembers) -> &MemberTree {
-        if self.in_tree.checksum != members.checksum {
-            for slot in 0..self.in_tree.sets.len().max(members.sets.len()) {
-                match (self.in_tree.get(slot), members.get(slot)) {
-                    (Some(old), Some(new)) if Arc::ptr_eq(old, new) => continue,
-                    (None, None) => continue,
-                    (_, Some(new)) => self.tree.insert(Arc::clone(&new.name), new.digest()),
-                    (Some(old), None) => self.tree.remove(&old.name),
-                };
-                self.in_tree.replace(slot, members.get(slot).cloned());
-            }
-            self.tree.root();
+    fn tree_of_bucket(&self, members: &SwarmMembers, bucket: u8) -> MemberTree {
+        let mut tree = MemberTree::default();
+        for set in self.slots_by_bucket.get(&bucket).into_iter().flatten().filter_map(|slot| members.get(*slot)) {
+            tree.insert(Arc::clone(&set.name), set.digest());
         }
-        &self.tree
+        tree
+    }
+
+    fn bucket_digests(&mut self, members: &SwarmMembers) -> Vec<Digest> {
+        if self.buckets.len() >= CACHED {
+            self.buckets.clear();
+        }
+        let digest = |bucket: u8| {
+            let checksum = members.bucket_checksums.get(usize::from(bucket)).copied().unwrap_or(0);
+            if let Some(digest) = self.buckets.get(&checksum) {
+                return *digest;
+            }
+            let digest = self.tree_of_bucket(members, bucket).bucket_digests()[usize::from(bucket)];
+            self.buckets.insert(checksum, digest);
+            digest
+        };
+        (0..=u8::MAX).map(digest).collect()
     }
 }
 
@@ -104,8 +121,10 @@ pub(super) struct SwarmMembers {
     /// Indexed by [`SharedSet::slot`].
     sets: Vec<Option<Arc<SharedSet>>>,
     len: usize,
-    /// The XOR of the digests of all sets.
-    checksum: [u8; 32],
+    /// The XOR of the first bytes of the digests of all sets.
+    checksum: u64,
+    /// The same for each bucket, or empty before the first set.
+    bucket_checksums: Vec<u64>,
 }
 
 impl SwarmMembers {
@@ -150,7 +169,10 @@ impl SwarmMembers {
         let old = std::mem::replace(&mut self.sets[slot], new);
         self.len -= usize::from(old.is_some());
         for set in old.iter().chain(&self.sets[slot]) {
-            self.checksum.iter_mut().zip(set.digest().0).for_each(|(sum, byte)| *sum ^= byte);
+            let checksum = u64::from_le_bytes(std::array::from_fn(|at| set.set.digest.0[at]));
+            self.checksum ^= checksum;
+            self.bucket_checksums.resize(256, 0);
+            self.bucket_checksums[usize::from(set.bucket)] ^= checksum;
         }
         old
     }
@@ -165,13 +187,13 @@ impl Digests<Arc<str>> for SwarmMembers {
         if cache.roots.len() >= CACHED {
             cache.roots.clear();
         }
-        let root = cache.tree_of(self).current_root();
+        let root = root_of(&cache.bucket_digests(self));
         cache.roots.insert(self.checksum, root);
         root
     }
 
     fn current_buckets(&self) -> Vec<Digest> {
-        CACHE.lock().tree_of(self).current_buckets()
+        CACHE.lock().bucket_digests(self)
     }
 
     fn is_empty(&self) -> bool {
@@ -183,7 +205,7 @@ impl Digests<Arc<str>> for SwarmMembers {
     }
 
     fn for_each_leaf(&self, bucket: u8, visit: &mut dyn FnMut(KeyRef<'_>, Digest)) {
-        CACHE.lock().tree_of(self).for_each_leaf(bucket, visit);
+        CACHE.lock().tree_of_bucket(self, bucket).for_each_leaf(bucket, visit);
     }
 }
 

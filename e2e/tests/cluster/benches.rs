@@ -20,7 +20,8 @@ mod nightly {
             testkit::not_run("bench replicas", "it needs root and iproute2");
             return Ok(());
         }
-        bench(&["replicas"])
+        bench(&["replicas"])?;
+        bench(&["replicas", "--round-trip=160"])
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! `bench replicas` measures how soon real proxies serve after they start, and after a change.
 
+mod scale_up;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -23,6 +25,8 @@ use crate::stats::{Samples, millis, ms, per, point};
 const LIMIT: Duration = Duration::from_secs(600);
 /// The HTTP port that [`Supervisor::start`] configures.
 const HTTP: u16 = 8080;
+/// The port of all endpoints.
+const BACKEND: u16 = 8081;
 /// What the leader logs before it resyncs a slow agent.
 const OVERDUE: &str = "timed out waiting for an ACK; starting a resync";
 
@@ -40,12 +44,16 @@ pub(crate) struct Options {
     /// Ingresses, each with its own host and Service
     #[arg(long, default_value_t = 5_000)]
     routes: usize,
-    /// How many of them have a certificate. All share one RSA 2048 key, which a proxy loads for each
+    /// How many of them have a certificate. Each has its own P-256 key
     #[arg(long, default_value_t = 0)]
     certificates: usize,
     /// Changes per size
     #[arg(long, default_value_t = 30)]
     changes: usize,
+    /// Instead of changes, add pods one at a time with this delay to the controller, and request every route as soon as
+    /// each is ready
+    #[arg(long, value_name = "MS")]
+    round_trip: Option<u64>,
     /// Run with small sizes
     #[arg(long)]
     short: bool,
@@ -75,6 +83,9 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     write_marker(&manifests, version)?;
     let supervisor = Supervisor::new(&log)?;
     let leader = supervisor.start(&manifests, &state, None)?;
+    if let Some(ms) = options.round_trip {
+        return scale_up::run(&supervisor, dir.path(), options, Duration::from_millis(ms));
+    }
     let mut pods = Vec::new();
     let mut starts = String::new();
     let mut changes = String::new();
@@ -84,7 +95,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         let began = Instant::now();
         let leader_cpu = leader.cpu();
         for number in running..size {
-            pods.push(start_pod(&supervisor, dir.path(), number)?);
+            pods.push(start_pod(&supervisor, dir.path(), number, supervisor.enrollment.push.port())?);
         }
         wait_served(&mut connect(&pods)?, version)?;
         let elapsed = began.elapsed();
@@ -154,7 +165,6 @@ fn change_row(
 
 fn write_routes(dir: &Path, options: &Options) -> Result<()> {
     fs::create_dir(dir)?;
-    let key = KeyPair::generate_for(&rcgen::PKCS_RSA_SHA256)?;
     let issuer = Issuer::new(CertificateParams::default(), KeyPair::generate()?);
     for first in (0..options.routes).step_by(100) {
         let mut objects = Vec::new();
@@ -169,10 +179,11 @@ fn write_routes(dir: &Path, options: &Options) -> Result<()> {
             ));
             objects.push(format!(
                 "{{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {metadata}, addressType: IPv4, \
-                 ports: [{{name: http, port: 8080}}], endpoints: [{{addresses: [198.51.100.{}]}}]}}",
+                 ports: [{{name: http, port: {BACKEND}}}], endpoints: [{{addresses: [198.51.100.{}]}}]}}",
                 number % 250 + 1
             ));
             if number < options.certificates {
+                let key = KeyPair::generate()?;
                 let certificate = CertificateParams::new([host.clone()])?.signed_by(&key, &issuer)?.pem();
                 let pair = Pair { certificate, key: key.serialize_pem() };
                 objects.push(pair.secret(&namespace, &name, &pair.key));
@@ -195,13 +206,13 @@ fn write_marker(dir: &Path, version: usize) -> Result<()> {
     Ok(fs::rename(dir.with_file_name("marker"), dir.join("marker.yaml"))?)
 }
 
-fn start_pod(supervisor: &Supervisor, dir: &Path, number: usize) -> Result<Pod> {
+fn start_pod(supervisor: &Supervisor, dir: &Path, number: usize, push_port: u16) -> Result<Pod> {
     let network = Network::new(true).context("failed to create a network namespace; this needs root and iproute2")?;
     let enrollment = &supervisor.enrollment;
     let ca_file = enrollment.directory.join(pki::ca_dir::CERTIFICATE);
     let token = enrollment.token(&format!("p{number}"))?;
     let hosts = [enrollment.push.ip().to_string()];
-    let ports = [enrollment.enroll.port(), enrollment.push.port()];
+    let ports = [enrollment.enroll.port(), push_port];
     Ok(Pod { proxy: Proxy::start_in(Some(&network), dir, &hosts, ports, &ca_file, &token, None)?, network })
 }
 
@@ -221,16 +232,22 @@ fn connect(pods: &[Pod]) -> Result<Vec<BufReader<TcpStream>>> {
     pods.iter().map(|pod| connect(pod).map(BufReader::new)).collect::<Result<_>>()
 }
 
+/// Sends a HEAD request and returns the response.
+fn request_head(connection: &mut BufReader<TcpStream>, host: &str) -> Result<String> {
+    connection.get_mut().write_all(format!("HEAD / HTTP/1.1\r\nHost: {host}\r\n\r\n").as_bytes())?;
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        ensure!(connection.read_line(&mut head)? > 0, "a proxy closed its connection");
+    }
+    Ok(head)
+}
+
 fn wait_served(connections: &mut [BufReader<TcpStream>], version: usize) -> Result<()> {
     let began = Instant::now();
     let expected = format!("/v{version}/");
     for connection in connections {
         loop {
-            connection.get_mut().write_all(b"HEAD / HTTP/1.1\r\nHost: marker.test\r\n\r\n")?;
-            let mut head = String::new();
-            while !head.ends_with("\r\n\r\n") {
-                ensure!(connection.read_line(&mut head)? > 0, "a proxy closed its connection");
-            }
+            let head = request_head(connection, "marker.test")?;
             if head.contains(&expected) {
                 break;
             }

@@ -1,5 +1,6 @@
 //! `bench combined` measures push lag in a large cluster during endpoint churn and a leader failover.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,8 +9,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use e2e::http_client::{get, unix_json};
 use e2e::replicas::agents::AgentGroup;
-use e2e::replicas::controller::{Replica, ReplicaConfig, advertised_ip};
 use e2e::replicas::environment::Environment;
+use e2e::replicas::proxy::Proxy;
 use e2e::replicas::workload::{self, Workload, concurrently};
 use e2e::replicas::{CONTROLLERS, HTTP};
 use e2e::swarm::progress::{Lags, Progress};
@@ -17,7 +18,11 @@ use e2e::swarm::usage::{self, Cpu};
 use e2e::traffic::{Plan, Target, Traffic};
 use parking_lot::Mutex;
 use testkit::until;
+use tokio::runtime::Runtime;
+use tokio_util::sync::CancellationToken;
 
+use super::attempts::AttemptCounter;
+use super::failover::{Controllers, Failover};
 use super::latency::LIMIT;
 use super::{STILL, TIMES};
 use crate::plot::{Plot, Series};
@@ -28,7 +33,7 @@ const WINDOW: Duration = Duration::from_millis(250);
 
 /// All routes are in one namespace, which needs more than the default budget. The listeners replace the ports on the
 /// controllers' command line.
-const FLEET: &str = "
+pub(super) const FLEET: &str = "
 {apiVersion: scalws.io/v1alpha1, kind: ProxyFleet, metadata: {name: default, namespace: scalws},
  spec: {workload: {kind: Deployment, name: proxies},
         listeners: [{name: http, port: 8088, protocol: HTTP}, {name: https, port: 8443, protocol: HTTPS}],
@@ -38,8 +43,8 @@ const FLEET: &str = "
 #[derive(Args)]
 #[command(after_help = "\
 Runs a real API server, three controllers with the chart's election settings, simulated agents, and one real proxy under
-traffic. The leader is killed halfway. Lag is the time from the start of an API write to an agent's acknowledgement, with
-one sample per change and agent.
+traffic. The leader is killed once without churn, which is the floor, and once with it.
+Lag is the time from the start of an API write to an agent's acknowledgement, with one sample per change and agent.
 
 To keep the setup short, Ingresses share Services, and the agents start with a copy of the first agent's configuration, like
 pods that reconnect. The benchmark does not wait for Events: the leader writes them at its default rate meanwhile. The fleet
@@ -51,16 +56,16 @@ pub(crate) struct Options {
     /// Services, each with an EndpointSlice of five endpoints [default: a quarter of --routes]
     #[arg(long)]
     services: Option<u64>,
-    /// Simulated agents [default: 1000]
-    #[arg(long)]
-    agents: Option<usize>,
+    /// Simulated agents of each case. `1000@0.25` also limits each controller to a quarter of a core [default: 1000]
+    #[arg(long, value_delimiter = ',', value_parser = parse_case)]
+    agents: Option<Vec<Case>>,
     /// Agents that decode member updates themselves. The others look up each update's verified result in a shared cache
     #[arg(long, default_value_t = 10)]
     decoding_agents: usize,
     /// Endpoint changes per second [default: 100]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// Seconds before the leader is killed, and after it [default: 30]
+    /// Seconds before the leader is killed, and after the recovery [default: 30]
     #[arg(long)]
     seconds: Option<u32>,
     /// Default to small sizes and a few seconds
@@ -77,129 +82,191 @@ impl Options {
     }
 }
 
-/// When the leader was killed, and when all agents were connected to its successor.
-struct Failover {
-    killed: Instant,
-    recovered: Instant,
+/// One measurement.
+#[derive(Clone, Copy)]
+struct Case {
+    agents: usize,
+    /// The CPU limit of each controller.
+    cores: Option<f64>,
+}
+
+fn parse_case(text: &str) -> Result<Case> {
+    match text.split_once('@') {
+        Some((agents, cores)) => Ok(Case { agents: agents.parse()?, cores: Some(cores.parse()?) }),
+        None => Ok(Case { agents: text.parse()?, cores: None }),
+    }
+}
+
+/// The cluster that all cases share.
+struct Fixture<'a> {
+    environment: &'a Environment,
+    controllers: Controllers<'a>,
+    workload: Workload,
+    proxy: Proxy,
+    /// On their own thread, the agents delay neither the API writes nor the controllers' relays to the API server.
+    swarm: Runtime,
+    routes: u64,
+    services: u64,
+    next_serial: u64,
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let (routes, agents) = (options.size(options.routes, 100, 20_000), options.size(options.agents, 10, 1_000));
-    let (rate, seconds) = (options.size(options.rate, 20, 100), options.size(options.seconds, 3, 30));
+    let routes = options.size(options.routes, 100, 20_000);
     let services = options.services.unwrap_or(routes / 4).max(1);
+    let cases = options.agents.clone().unwrap_or(vec![Case { agents: options.size(None, 10, 1_000), cores: None }]);
+    let agents = cases.iter().map(|case| case.agents).max().unwrap_or(0);
     usage::raise_descriptors();
+    tracing::subscriber::set_global_default(AttemptCounter)?;
     let began = Instant::now();
-    let report = |step: &str| println!("{:.0} s: {step} (load {})", began.elapsed().as_secs_f64(), usage::load());
+    let report = |step: &str| println!("\n{:.0} s: {step} (load {})", began.elapsed().as_secs_f64(), usage::load());
+
     let environment = &Environment::start("bench combined", agents + 1, TIMES)?.context("failed to start a cluster")?;
     environment.plane.define_fleets()?;
     environment.plane.apply(FLEET)?;
     let runtime = &environment.runtime;
     let workload = runtime.block_on(Workload::create(environment.client.clone(), services, 5, STILL))?;
-    report(&format!("created {services} Services"));
     runtime.block_on(workload.add_ingresses(services..routes))?;
-    report(&format!("created {routes} Ingresses"));
+    report(&format!("created {services} Services and {routes} Ingresses"));
 
-    let mut replicas = start_replicas(environment)?;
-    report("the controllers are ready");
+    let controllers = Controllers::start(environment)?;
     let _echo = environment.start_echo("still", STILL)?;
     let proxy = environment.start_proxy(CONTROLLERS)?;
     let responds = || Ok(runtime.block_on(get(HTTP, workload::STILL, "/")).is_ok_and(|reply| reply.status == 200));
     until(LIMIT, "the proxy responds", responds).with_context(|| proxy.logs())?;
-    // Real agents have a subscriber. Without one, every span of `h2` is also offered to the `log` crate.
-    tracing::subscriber::set_global_default(tracing::subscriber::NoSubscriber::new())?;
-    // On their own thread, the agents delay neither the API writes nor the controllers' relays to the API server.
     let swarm = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
         .enable_all()
         .build()?;
-    let (tokens, sets) = (&environment.tokens[..agents], usize::try_from(services)? + 1);
-    let (ca_file, decoding) = (&environment.ca_file, options.decoding_agents);
-    let group = AgentGroup::start_current(swarm.handle(), CONTROLLERS, ca_file, tokens, sets, decoding, LIMIT)?;
-    report(&format!("{agents} agents are current"));
 
-    let progress = &Arc::clone(group.progress());
-    progress.measure_staleness(1, services);
-    progress.keep_lags();
-    let traffic = Traffic::start(Plan {
-        per_second: 50,
-        ..Plan::of(vec![Target::http(HTTP, workload::STILL, &["team/still"])])
-    })?;
-    let changes = u64::from(2 * seconds * rate);
-    let (own_cpu, churn_began) = (Cpu::of(std::process::id()), Instant::now());
-    let (failover, writes) = std::thread::scope(|scope| {
-        let writer = scope.spawn(|| runtime.block_on(churn(&workload, progress, services, rate, changes)));
-        let failover = fail_over(environment, &mut replicas, &group, Duration::from_secs(seconds.into()));
-        anyhow::Ok((failover?, writer.join().map_err(|_| anyhow!("the writer panicked"))??))
-    })?;
-    let own_cores = Cpu::of(std::process::id()).since(&own_cpu).div_duration_f64(churn_began.elapsed());
-    let complete = || Ok(progress.staleness_samples() >= changes * agents as u64);
-    until(LIMIT, "every agent acknowledges every change", complete).with_context(|| progress.describe())?;
-    progress.check_updates()?;
-    let traffic = traffic.stop()?;
-    let counts = progress.counts();
-    let lags = progress.take_lags();
-    ensure!(counts.back == 0, "an agent went back to an older version");
-    let roots = group.stop();
-    let root = |path| {
-        let response = runtime.block_on(unix_json(&proxy.volume().join("admin.sock"), path))?;
-        anyhow::Ok(response["root"].as_str().context("no root")?.parse()?)
-    };
-    until(LIMIT, "all agents have the digests of the real proxy", || {
-        let of_proxy = Some((root("/v1/config")?, root("/v1/upstreams")?));
-        Ok(roots.iter().all(|of_agent| *of_agent == of_proxy))
-    })?;
-
-    print_lags(&lags, &failover);
-    let span = lags.last().zip(lags.first()).map(|(last, first)| last.written - first.written).unwrap_or_default();
-    println!("\n| quantity | measured |\n| --- | --- |");
-    println!("| changes per second | {:.0} |", changes as f64 / span.as_secs_f64());
-    println!(
-        "| API write p50 ms | {} |\n| API write p99 ms | {} |",
-        millis(writes.median()),
-        millis(writes.percentile(0.99))
-    );
-    println!("| from the kill until all agents are connected, ms | {} |", millis(failover.recovered - failover.killed));
-    println!("| cores of the simulated agents and the writer | {own_cores:.2} |");
-    println!("| agents that listed their member sets | {} |", counts.set_listings);
-    println!("| streams that ended | {} |\n| configuration transfers | {} |", counts.ends, counts.transfers);
-    println!(
-        "| requests | {} |\n| failed requests | {} |",
-        traffic.responses() + traffic.failed.len(),
-        traffic.failed.len()
-    );
-    for (name, mib) in ["scalwsd", "its agent", "their volume"].into_iter().zip(proxy.memory()?) {
-        println!("| {name}, MiB | {mib:.0} |");
-    }
-    if let Some(dir) = &options.plots {
-        plot(&lags, &failover, format!("Push lag: {routes} routes, {agents} agents, {rate} changes per second"), dir)?;
+    let mut fixture = Fixture { environment, controllers, workload, proxy, swarm, routes, services, next_serial: 1 };
+    for case in cases {
+        let limit = case.cores.map(|cores| format!(", {cores} cores per controller")).unwrap_or_default();
+        report(&format!("{} agents{limit}", case.agents));
+        fixture.measure(options, case)?;
     }
     report("done");
     Ok(())
 }
 
-fn start_replicas(environment: &Environment) -> Result<Vec<Replica>> {
-    let start = |number| {
-        // Followers probe the leader on this port, as in the chart.
-        let more =
-            vec![format!("--metrics-listen={}:9445", advertised_ip(number)), "--agents-per-address=16384".to_owned()];
-        let config = ReplicaConfig { more, relay_agents: false, ..environment.config.clone() };
-        Replica::start(environment.runtime.handle(), number, &config)
-    };
-    let replicas = (1..=CONTROLLERS).map(start).collect::<Result<Vec<_>>>()?;
-    for replica in &replicas {
-        until(LIMIT, "the controller is ready", || Ok(environment.runtime.block_on(replica.is_ready())))
-            .with_context(|| replica.logs())?;
+impl Fixture<'_> {
+    fn measure(&mut self, options: &Options, Case { agents, cores }: Case) -> Result<()> {
+        self.controllers.restore(None)?;
+        let Environment { tokens, ca_file, .. } = self.environment;
+        let sets = usize::try_from(self.services)? + 1;
+        let (swarm, decoding) = (self.swarm.handle(), options.decoding_agents);
+        let group = AgentGroup::start_current(swarm, CONTROLLERS, ca_file, &tokens[..agents], sets, decoding, LIMIT)?;
+        let progress = Arc::clone(group.progress());
+
+        self.controllers.restore(cores)?;
+        // sleep: followers take over early only from a leader that they have probed.
+        std::thread::sleep(Duration::from_secs(3));
+        let floor = self.controllers.fail_over(&group)?;
+        self.controllers.restore(cores)?;
+
+        let target = Target::http(HTTP, workload::STILL, &["team/still"]);
+        let traffic = Traffic::start(Plan { per_second: 50, ..Plan::of(vec![target]) })?;
+        let rate = options.size(options.rate, 20, 100);
+        let period = Duration::from_secs(options.size(options.seconds, 3, 30).into());
+        let before = progress.counts();
+        let (failover, lags) = self.fail_over_during_churn(&group, rate, period)?;
+        let traffic = traffic.stop()?;
+        let counts = progress.counts();
+        ensure!(counts.back == 0, "an agent went back to an older version");
+        self.check_digests(group)?;
+
+        println!("| agents that listed their member sets | {} |", counts.set_listings - before.set_listings);
+        println!("| streams that ended | {} |", counts.ends - before.ends);
+        println!("| configuration transfers | {} |", counts.transfers);
+        println!("| requests | {} |", traffic.responses() + traffic.failed.len());
+        println!("| failed requests | {} |", traffic.failed.len());
+        for (name, mib) in ["scalwsd", "its agent", "their volume"].into_iter().zip(self.proxy.memory()?) {
+            println!("| {name}, MiB | {mib:.0} |");
+        }
+
+        // All are current once they have every change that was written before the last one connected.
+        let missed = lags.iter().filter(|change| change.written < failover.connected);
+        let current = missed.map(acknowledged).fold(failover.connected, Instant::max);
+        println!("{}", Failover::HEADER);
+        floor.print("floor, without churn", floor.connected);
+        failover.print("with churn", current);
+        print_lags(&lags, failover.killed..current);
+
+        let Some(dir) = options.plots.as_ref().filter(|_| cores.is_none()) else { return Ok(()) };
+        let title = format!("Push lag: {} routes, {agents} agents, {rate} changes per second", self.routes);
+        plot(&lags, failover.killed..current, title, dir, &format!("failover-{agents}"))
     }
-    Ok(replicas)
+
+    /// Changes endpoints from one `period` before a failover until one after it. Starts the table of quantities.
+    fn fail_over_during_churn(
+        &mut self,
+        group: &AgentGroup,
+        rate: u32,
+        period: Duration,
+    ) -> Result<(Failover, Vec<Lags>)> {
+        let progress = group.progress();
+        progress.measure_staleness(self.next_serial, self.services);
+        progress.keep_lags();
+        let own_cpu = Cpu::of(std::process::id());
+        let began = Instant::now();
+        let stop = CancellationToken::new();
+
+        println!("\n| controller | cores | RSS MiB | peak MiB |\n| --- | --- | --- | --- |");
+        let Fixture { environment, controllers, workload, services, next_serial, .. } = self;
+        let serials = (*next_serial..).take_while(|_| !stop.is_cancelled());
+        let (failover, writes) = std::thread::scope(|scope| {
+            let writer =
+                scope.spawn(|| environment.runtime.block_on(churn(workload, progress, *services, rate, serials)));
+            let stop = stop.clone().drop_guard();
+            controllers.print_usage("before the kill", group, period)?;
+            let failover = controllers.fail_over(group)?;
+            controllers.print_usage("after recovery", group, period)?;
+            drop(stop);
+            anyhow::Ok((failover, writer.join().map_err(|_| anyhow!("the writer panicked"))??))
+        })?;
+
+        let own_cores = Cpu::of(std::process::id()).since(&own_cpu).div_duration_f64(began.elapsed());
+        println!("\n| quantity | measured |\n| --- | --- |");
+        println!("| changes per second | {:.0} |", writes.count() as f64 / began.elapsed().as_secs_f64());
+        println!("| API write p50 ms | {} |", millis(writes.median()));
+        println!("| API write p99 ms | {} |", millis(writes.percentile(0.99)));
+        println!("| cores of the simulated agents and the writer | {own_cores:.2} |");
+
+        *next_serial += writes.count() as u64;
+        let complete = || Ok(progress.staleness_samples() >= (writes.count() * group.len()) as u64);
+        until(LIMIT, "every agent acknowledges every change", complete).with_context(|| progress.describe())?;
+        progress.check_updates()?;
+        Ok((failover, progress.take_lags()))
+    }
+
+    fn check_digests(&self, group: AgentGroup) -> Result<()> {
+        let roots = group.stop();
+        let root = |path| {
+            let response =
+                self.environment.runtime.block_on(unix_json(&self.proxy.volume().join("admin.sock"), path))?;
+            anyhow::Ok(response["root"].as_str().context("no root")?.parse()?)
+        };
+        until(LIMIT, "all agents have the digests of the real proxy", || {
+            let of_proxy = Some((root("/v1/config")?, root("/v1/upstreams")?));
+            Ok(roots.iter().all(|of_agent| *of_agent == of_proxy))
+        })
+    }
 }
 
 /// Changes one endpoint of each Service in turn, and returns the latencies of the API writes.
-async fn churn(workload: &Workload, progress: &Progress, services: u64, rate: u32, changes: u64) -> Result<Samples> {
+async fn churn(
+    workload: &Workload,
+    progress: &Progress,
+    services: u64,
+    rate: u32,
+    serials: impl Iterator<Item = u64>,
+) -> Result<Samples> {
     let (began, writes) = (tokio::time::Instant::now(), Mutex::new(Samples::default()));
-    concurrently(1..changes + 1, async |serial| {
+    let mut serials = serials.peekable();
+    let first = serials.peek().copied().unwrap_or(0);
+    concurrently(serials, async |serial| {
         // sleep: paces the changes.
-        tokio::time::sleep_until(began + Duration::from_secs(serial) / rate).await;
+        tokio::time::sleep_until(began + Duration::from_secs(serial - first) / rate).await;
         let sent = Instant::now();
         progress.written();
         workload.move_endpoint(serial % services, serial).await?;
@@ -210,53 +277,20 @@ async fn churn(workload: &Workload, progress: &Progress, services: u64, rate: u3
     Ok(writes.into_inner())
 }
 
-/// Kills the leader after `period`, and prints the usage of the controllers in that period and the next.
-fn fail_over(
-    environment: &Environment,
-    replicas: &mut Vec<Replica>,
-    group: &AgentGroup,
-    period: Duration,
-) -> Result<Failover> {
-    let progress = group.progress();
-    let find_leader = |replicas: &[Replica]| {
-        let leads = |replica: &Replica| environment.runtime.block_on(replica.leads_in(progress.epoch()));
-        replicas.iter().position(leads).context("no controller leads in the agents' epoch")
-    };
-    let sample =
-        |replicas: &[Replica]| replicas.iter().map(|it| Ok(Cpu::of(it.process()?))).collect::<Result<Vec<_>>>();
-    let print = |phase: &str, replicas: &[Replica], earlier: &[Cpu], since: Instant| {
-        // sleep: the measurement interval.
-        std::thread::sleep(period.saturating_sub(since.elapsed()));
-        let leader = find_leader(replicas)?;
-        for (role, at) in [("leader", leader), ("follower", (leader + 1) % replicas.len())] {
-            let pid = replicas[at].process()?;
-            let cores = Cpu::of(pid).since(&earlier[at]).as_secs_f64() / since.elapsed().as_secs_f64();
-            let memory = usage::memory(pid)?;
-            println!("| {role} {phase} | {cores:.2} | {} | {} |", memory.resident / 1024, memory.peak / 1024);
-        }
-        anyhow::Ok(leader)
-    };
-    println!("\n| controller | cores | RSS MiB | peak MiB |\n| --- | --- | --- | --- |");
-    let leader = print("before the kill", replicas, &sample(replicas)?, Instant::now())?;
-    let (epoch, killed) = (progress.epoch(), Instant::now());
-    drop(replicas.remove(leader));
-    let cpu = sample(replicas)?;
-    until(LIMIT, "all agents are connected to the new leader", || Ok(progress.served(epoch + 1) >= group.len()))
-        .with_context(|| progress.describe())?;
-    let recovered = Instant::now();
-    print("after the kill", replicas, &cpu, killed)?;
-    Ok(Failover { killed, recovered })
+/// Returns when the last agent acknowledged a change.
+fn acknowledged(change: &Lags) -> Instant {
+    change.written + change.lags.iter().copied().max().unwrap_or_default()
 }
 
 fn samples<'a>(changes: impl IntoIterator<Item = &'a Lags>) -> Samples {
     changes.into_iter().flat_map(|change| change.lags.iter().copied()).collect()
 }
 
-fn print_lags(changes: &[Lags], failover: &Failover) {
+fn print_lags(changes: &[Lags], failover: Range<Instant>) {
     // A change that was in flight at the kill belongs to the failover.
-    let phase = |change: &Lags| match change.written + change.lags.iter().copied().max().unwrap_or_default() {
-        acknowledged if acknowledged < failover.killed => "before",
-        _ if change.written < failover.recovered => "during",
+    let phase = |change: &Lags| match acknowledged(change) {
+        acknowledged if acknowledged < failover.start => "before",
+        _ if change.written < failover.end => "during",
         _ => "after",
     };
     println!("\n| failover | changes | lag p50 ms | p99 ms | max ms |\n| --- | --- | --- | --- | --- |");
@@ -267,7 +301,7 @@ fn print_lags(changes: &[Lags], failover: &Failover) {
     }
 }
 
-fn plot(changes: &[Lags], failover: &Failover, title: String, dir: &Path) -> Result<()> {
+fn plot(changes: &[Lags], failover: Range<Instant>, title: String, dir: &Path, file: &str) -> Result<()> {
     let began = changes.first().context("no change was made")?.written;
     let window = |change: &Lags| (change.written - began).as_millis() / WINDOW.as_millis();
     let windows: Vec<_> = changes.chunk_by(|one, next| window(one) == window(next)).collect();
@@ -277,8 +311,8 @@ fn plot(changes: &[Lags], failover: &Failover, title: String, dir: &Path) -> Res
         };
         Series::measured(name, windows.iter().map(point).collect())
     });
-    let events = [(failover.killed, "leader killed"), (failover.recovered, "all agents connected")];
+    let events = [(failover.start, "leader killed"), (failover.end, "all agents current")];
     let (x, y) = ("time of the API write, s".to_owned(), "ms until the acknowledgement".to_owned());
     let plot = Plot { title, x, y, series: series.to_vec() };
-    plot.write_timeline(dir, "combined", &events.map(|(at, name)| ((at - began).as_secs_f64(), name)))
+    plot.write_timeline(dir, file, &events.map(|(at, name)| ((at - began).as_secs_f64(), name)))
 }

@@ -1,7 +1,11 @@
 //! `bench cluster` measures startup, memory, API load and write-to-ACK latency against a real API server.
 
+mod addresses;
+mod attempts;
 mod cold_start;
 pub(crate) mod combined;
+mod cpu_limit;
+mod failover;
 mod gateway;
 mod latency;
 mod listener_sets;
@@ -35,6 +39,7 @@ enum Input {
     Gateway,
     ListenerSets,
     ColdStart,
+    Addresses,
 }
 
 #[derive(Args)]
@@ -115,6 +120,9 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
     }
     if options.only == Some(Input::ListenerSets) {
         listener_sets::run(options)?;
+    }
+    if options.only == Some(Input::Addresses) {
+        addresses::run(options)?;
     }
     if options.is_cold_start() {
         cold_start::run(options, baseline)?;
