@@ -76,13 +76,15 @@ impl Ended {
 struct Identity {
     credentials: Credentials,
     renew_at: Instant,
+    not_after: Option<SystemTime>,
     /// Counted since the last Welcome, because a follower may accept a certificate that the leader rejects.
     rejections: u32,
 }
 
 impl Identity {
     fn is_suspect(&self) -> bool {
-        self.rejections >= REJECTIONS_BEFORE_REENROLL
+        let has_expired = self.not_after.is_some_and(|not_after| not_after <= SystemTime::now());
+        has_expired || self.rejections >= REJECTIONS_BEFORE_REENROLL
     }
 }
 
@@ -128,7 +130,7 @@ impl<B: Bootstrap> Enrollment<B> {
         self.status.certificate_expiration.set(expiration(&credentials));
         let renew_at = Instant::now() + credentials.renew_after;
         self.cached_bundle = Some(credentials.ca_bundle.clone());
-        self.identity = Some(Identity { credentials, renew_at, rejections: 0 });
+        self.identity = Some(Identity { not_after: credentials.not_after(), credentials, renew_at, rejections: 0 });
         Ok(())
     }
 

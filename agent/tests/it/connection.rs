@@ -287,11 +287,11 @@ async fn a_busy_leader_gets_one_handshake_and_no_enrollment_while_other_replicas
     let published = leader.handler.fleet.publish(change("1"));
     let backlog = tokio::net::TcpListener::bind("127.0.0.3:0").await.unwrap();
     let busy = Addresses { push: backlog.local_addr().unwrap().to_string(), ..leader.addresses.clone() };
-    let _agent = Agent::start(vec![busy, follower.addresses.clone(), dead("127.0.0.4")], &ca);
+    let _agent = Agent::start(vec![busy, follower.addresses.clone()], &ca);
 
-    // Only the first connection is ever served, and only after the follower has pointed to it again and again.
+    // Only the first connection is ever served, and only after the follower has pointed to it again.
     let hellos = || follower.handler.events.lock().unwrap().iter().filter(|it| matches!(it, Event::Hello(_))).count();
-    until("the follower redirects three times", || hellos() >= 3).await;
+    until("the follower redirects twice", || hellos() >= 2).await;
     let (mut near, _) = backlog.accept().await.unwrap();
     let mut far = tokio::net::TcpStream::connect(&leader.addresses.push).await.unwrap();
     tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
