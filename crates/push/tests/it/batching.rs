@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use proto::v1::agent_message::Message as Up;
 use proto::v1::controller_message::Message as Down;
@@ -29,7 +30,9 @@ struct Pair {
 impl Pair {
     /// Connects an agent and brings it up to date.
     fn connect(fleet: &mut Fleet, volume: Volume) -> Pair {
-        let server = ServerSession::new(Agent { uid: "uid".into(), name: "agent".to_owned() }, Role::Leading, 0);
+        static NEXT_UID: AtomicU64 = AtomicU64::new(0);
+        let uid = NEXT_UID.fetch_add(1, Ordering::Relaxed).to_string().into();
+        let server = ServerSession::new(Agent { uid, name: "agent".to_owned() }, Role::Leading, 0);
         let agent = AgentSession::new(limits::STAGING);
         let mut pair = Pair { now: 0, server, agent, volume, replies: Vec::new(), has_listed_sets: false };
         let facts = pair.volume.facts(1);
@@ -95,6 +98,7 @@ impl Pair {
     fn settle(&mut self, fleet: &mut Fleet) -> (usize, usize) {
         let (mut down, mut up) = (self.send(fleet).len(), 0);
         while !self.replies.is_empty() {
+            assert!(up < 10_000, "the exchange never ends");
             up += self.reply(fleet);
             down += self.send(fleet).len();
         }
@@ -306,4 +310,17 @@ fn an_agent_with_a_recent_member_root_gets_what_it_missed_without_listing_its_se
         let pair = Pair::connect(&mut follower, volume);
         assert_eq!(pair.has_listed_sets, !is_recent, "after {missed} changes");
     }
+}
+
+#[test]
+fn a_canary_moves_on_from_a_released_configuration_that_has_left_the_history() {
+    let mut fleet = Fleet::new(1).with_sizes(limits::Sizes { history_steps: 1, ..Default::default() });
+    fleet.publish(route(0));
+    let mut canary = Pair::new(&mut fleet);
+    // Without a second agent, the load gate keeps no released configuration.
+    let _other = Pair::new(&mut fleet);
+    for number in 1..4 {
+        fleet.publish(route(number));
+    }
+    canary.settle(&mut fleet);
 }

@@ -172,7 +172,7 @@ fn an_empty_agent_is_welcomed_and_gets_everything() {
     let messages = fixture.poll_all();
     assert_eq!(messages.iter().map(name).collect::<Vec<_>>(), ["Welcome", "Begin"]);
     let Down::Welcome(welcome) = &messages[0] else { panic!() };
-    assert_eq!((welcome.epoch, welcome.protocol, welcome.heartbeat_ms, &*welcome.agent), (5, 1, 5_000, "replica-0"));
+    assert_eq!((welcome.epoch, welcome.protocol, welcome.heartbeat_ms, &*welcome.agent), (5, 2, 5_000, "replica-0"));
     let Down::Begin(begin) = &messages[1] else { panic!() };
     assert_eq!(begin.base_root, raw(Tree::default().root()).slice(..16));
     assert_eq!(begin.root, raw(fixture.fleet.root()));

@@ -32,7 +32,8 @@ impl ConfigLane {
             return None;
         }
         // An agent catches up before it can be a canary, so that the others never wait for its full sync.
-        let released = self.released(fleet).filter(|released| !self.has(released));
+        // Bucket digests do not count as being behind: it sends them if the history no longer has the released one.
+        let released = self.released(fleet).filter(|released| self.applied != Some((released.version, released.root)));
         if let Some(released) = released
             && self.may_send(&released, now, fleet)
         {
