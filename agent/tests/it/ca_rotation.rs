@@ -121,7 +121,7 @@ async fn ca_rotation_succeeds_with_a_stale_ca_file() {
     let ends = agent.status.certificate_expiration.get();
     assert!(0 < first_ends && first_ends < ends, "the metrics follow the certificate: {first_ends}, then {ends}");
 
-    // Fail often enough that the agent discards its certificate. It keeps the cached CA bundle.
+    // Fail while the certificate expires. The agent keeps the cached CA bundle.
     let unused = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let at = unused.local_addr().unwrap().to_string();
     let nowhere = Addresses { host: "127.0.0.1".to_owned(), enroll: at.clone(), push: at };
@@ -129,7 +129,6 @@ async fn ca_rotation_succeeds_with_a_stale_ca_file() {
     *agent.addresses.lock().unwrap() = Some(nowhere);
     drop(controller);
     let mut dialled = 0;
-    // The first attempt also renews, so it counts twice. The fourth starts without a certificate.
     until("attempts that fail", || {
         dialled += usize::from(unused.accept().is_ok());
         dialled >= 5
