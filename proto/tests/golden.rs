@@ -33,8 +33,12 @@ fn the_encoding_is_stable() {
         digest: Bytes::from_static(b"d"),
     };
     let drop = Members { content: Some(members::Content::Drop(MembersDrop {})), ..Members::default() };
-    let batch =
-        controller_message::Message::MembersBatch(MembersBatch { epoch: 3, seq: 4, updates: Bytes::from_static(b"u") });
+    let batch = controller_message::Message::MembersBatch(MembersBatch {
+        epoch: 3,
+        seq: 4,
+        updates: Bytes::from_static(b"u"),
+        ..MembersBatch::default()
+    });
     let put = Change {
         change: Some(change::Change::Put(Put {
             kind: "k".to_owned(),

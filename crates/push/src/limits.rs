@@ -56,6 +56,8 @@ pub const EPOCH_JUMP: u64 = 1 << 20;
 pub const MEMBER_WINDOW: usize = IN_FLIGHT as usize;
 /// A batch of member updates ends once it has this many bytes. Less than the room that [`CONTENT`] leaves.
 pub const MEMBER_BATCH: usize = 32 * 1024;
+/// Maximum bytes of a batch in one message. At [`PUSH_BYTES_PER_S`], they arrive within the default heartbeat timeout.
+pub const MEMBER_PART: usize = 40 * 1024;
 /// Maximum number of leaves in a Hello or a NACK.
 pub const QUARANTINED: usize = 64;
 /// Maximum number of served roots in a Hello. Further ones are ignored.
@@ -92,6 +94,8 @@ pub struct Sizes {
     pub member_window: usize,
     /// See [`MEMBER_BATCH`].
     pub member_batch: usize,
+    /// See [`MEMBER_PART`].
+    pub member_part: usize,
     /// See [`BLOBS`].
     pub blobs: usize,
     /// See [`MEMBER_SETS`].
@@ -122,6 +126,7 @@ impl Default for Sizes {
             sent_chunk: SENT_CHUNK,
             member_window: MEMBER_WINDOW,
             member_batch: MEMBER_BATCH,
+            member_part: MEMBER_PART,
             blobs: BLOBS,
             member_sets: MEMBER_SETS,
             history_steps: 4_096,

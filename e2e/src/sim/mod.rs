@@ -301,7 +301,6 @@ impl Simulation {
         for event in events {
             candidate.event(&fleet, &node.name, stream.session, event);
         }
-        candidate.pipeline.with(&fleet, |fleet| stream.observe_sets(fleet));
         control.ledger.overtaken += beyond as u64;
         if let Some(epoch) = acts {
             control.ledger.acts(number, epoch, forgot);

@@ -50,8 +50,6 @@ pub(crate) struct Stream {
     leaves_at: Option<u64>,
     /// A transfer is neither acknowledged nor aborted.
     pub(crate) unanswered: bool,
-    /// The member sets that have existed ever since the stream opened.
-    lasting_sets: Option<BTreeSet<Arc<str>>>,
 }
 
 pub(crate) struct Node {
@@ -334,7 +332,6 @@ impl Node {
             announced_role,
             leaves_at: None,
             unanswered: false,
-            lasting_sets: None,
         });
         self.agent.sizes = self.sizes;
         self.feed(now, Event::Connected { response_ms: ANSWER_MS }, rng, faults, readings);
@@ -353,9 +350,6 @@ impl Node {
         {
             match (output, &mut self.stream) {
                 (Output::Core(effect), _) => self.perform(now, effect, rng, faults, readings),
-                (Output::Queued(Input::Transfer(_)), Some(stream)) if self.proxy.state.is_empty() => {
-                    stream.assert_has_lasting_sets(&self.name, &self.proxy);
-                }
                 (Output::Queued(Input::Members(change)), _) => {
                     if let Some((what, mark)) = marks_of(&change.set, &change.change) {
                         self.mark(what, mark);
@@ -404,11 +398,12 @@ impl Node {
         let soon = now + rng.below(5);
         let completion = match effect {
             Effect::Reload { journal, commit } => {
+                let is_first = self.proxy.state.is_empty();
                 let result = self.proxy.reload(&self.volume, readings, &journal, commit);
                 if result == Err(CallError::Gone) {
                     return self.crash_proxy(now, readings);
                 }
-                self.look_at_members(readings);
+                self.look_at_members(is_first, readings);
                 let done = (now + self.reload_ms, Input::Reloaded { result, timings: Timings::default() });
                 return self.completions.push_back(done);
             }

@@ -11,6 +11,7 @@ pub(crate) fn draw(rng: &mut Rng) -> Sizes {
         sent_chunk: pick(default.sent_chunk, &[200, 1_000]),
         member_window: pick(default.member_window, &[1, 150]),
         member_batch: pick(default.member_batch, &[1, 100]),
+        member_part: pick(default.member_part, &[40, 200]),
         blobs: pick(default.blobs, &[1, 1, 2]),
         member_sets: pick(default.member_sets, &[1, 2]),
         history_steps: pick(default.history_steps, &[1, 3]),

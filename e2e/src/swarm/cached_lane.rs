@@ -58,7 +58,8 @@ impl CachedLane {
                 return Ok(None);
             }
             Some(ToAgent::Begin(begin)) => {
-                ensure!(std::mem::take(&mut begin.member_seq) <= self.seq, "a member message is missing");
+                // A first configuration can precede its member sets, but this agent serves nothing.
+                begin.member_seq = 0;
                 return Ok(None);
             }
             _ => return Ok(None),
@@ -157,7 +158,7 @@ mod tests {
         fleet.publish(FleetChange { members: vec![("set".into(), Some(members))], ..FleetChange::default() });
         let mut updates = Vec::new();
         fleet.members().get("set").unwrap().encode_update(Some(from), from == 0, &mut updates).unwrap();
-        MembersBatch { epoch: 1, seq: from + 1, updates: updates.into() }
+        MembersBatch { epoch: 1, seq: from + 1, updates: updates.into(), ..MembersBatch::default() }
     }
 
     type Agent = (CachedLane, SwarmMembers);

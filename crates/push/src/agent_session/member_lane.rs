@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use prost::Message as _;
 use proto::v1::members::Content;
 use proto::v1::{Members, MembersBatch};
@@ -43,6 +44,8 @@ pub(super) struct MemberLane {
     applied: u64,
     /// The last sequence number and the size of each batch that is not complete.
     pending: VecDeque<(u64, usize)>,
+    /// The parts of the next batch that have arrived.
+    partial: Vec<u8>,
     names: SetNames,
     /// Sequence numbers above `applied` that completed without a call to `scalwsd`.
     settled: BTreeSet<u64>,
@@ -92,15 +95,29 @@ impl MemberLane {
         })
     }
 
-    pub(super) fn take_batch(&mut self, batch: MembersBatch) -> Result<Vec<Decoded>, ProtocolError> {
-        if batch.seq <= self.received || batch.updates.is_empty() {
+    /// Returns the bytes of a batch once its last part has arrived.
+    fn assemble(&mut self, part: MembersBatch) -> Result<Option<Bytes>, ProtocolError> {
+        let expected = (self.received + 1, self.partial.len() as u64);
+        if (part.seq, part.offset) < expected || part.updates.is_empty() {
             // Ignore a duplicate.
-            return Ok(Vec::new());
+            return Ok(None);
         }
-        if batch.seq != self.received + 1 {
+        if (part.seq, part.offset) > expected {
             return Err(ProtocolError("a member message is missing"));
         }
-        let mut updates = batch.updates;
+        if self.partial.len() + part.updates.len() > limits::MESSAGE {
+            return Err(ProtocolError("a batch of member updates is too long"));
+        }
+
+        if part.offset == 0 && part.remaining == 0 {
+            return Ok(Some(part.updates));
+        }
+        self.partial.extend_from_slice(&part.updates);
+        Ok((part.remaining == 0).then(|| std::mem::take(&mut self.partial).into()))
+    }
+
+    pub(super) fn take_batch(&mut self, part: MembersBatch) -> Result<Vec<Decoded>, ProtocolError> {
+        let Some(mut updates) = self.assemble(part)? else { return Ok(Vec::new()) };
         let bytes = updates.len();
         let pending: usize = self.pending.iter().map(|(_, bytes)| bytes).sum();
         if pending >= limits::MEMBER_WINDOW {

@@ -298,6 +298,10 @@ impl AgentSession {
             }
             FromController::MembersBatch(batch) => {
                 self.config.fence(batch.epoch, out)?;
+                if batch.remaining > 0 {
+                    // Heartbeats wait behind the other parts.
+                    send(ToController::MembersAck(MembersAck { seq: self.members.applied() }), out);
+                }
                 let updates = self.members.take_batch(batch)?;
                 out.reserve(updates.len());
                 for decoded in updates {

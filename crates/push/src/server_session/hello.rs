@@ -55,7 +55,7 @@ impl ServerSession {
         let mut config = ConfigLane::new(self.agent.uid.clone(), facts.scalwsd_version.clone(), facts.applied, base);
         config.is_proxy_down = facts.scalwsd_state == "down";
         let is_cold = facts.applied.is_none();
-        let members = MemberLane::new(facts.member_root, fleet, is_cold);
+        let members = MemberLane::new(facts.member_root, fleet);
         self.lanes = Some(Lanes { config, members, is_cold, reported: None });
     }
 

@@ -64,7 +64,7 @@ impl ServerSession {
 
     /// Returns the push that `message` starts. Call this right after [`ServerSession::poll`], before the fleet changes.
     pub fn push_of(&self, message: &ControllerMessage, fleet: &Fleet) -> Option<Push> {
-        let UpdateSize { full, items } = match message.message.as_ref()? {
+        let remaining = match message.message.as_ref()? {
             ToAgent::Begin(_) => {
                 let (version, frames) = self.lanes.as_ref()?.config.frames()?;
                 return Some(Push {
@@ -74,10 +74,11 @@ impl ServerSession {
                     items: frames.items(),
                 });
             }
-            ToAgent::MembersBatch(_) => self.lanes.as_ref()?.members.last_size(),
+            ToAgent::MembersBatch(batch) if batch.offset == 0 => batch.remaining,
             _ => return None,
         };
-        let bytes = prost::Message::encoded_len(message) as u64;
+        let UpdateSize { full, items } = self.lanes.as_ref()?.members.last_size();
+        let bytes = prost::Message::encoded_len(message) as u64 + remaining;
         Some(Push { towards: Position::Members(fleet.members().version()), full, bytes, items })
     }
 }

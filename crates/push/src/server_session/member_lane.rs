@@ -12,6 +12,7 @@ use proto::v1::controller_message::Message;
 use proto::v1::{MembersBatch, SendMemberBuckets, SendMemberSets};
 use proxy_api::Digest;
 
+use self::batch::Batch;
 use self::id_set::IdSet;
 use crate::fleet::{Fleet, UpdateSize};
 use crate::limits;
@@ -70,7 +71,7 @@ pub(super) struct MemberLane {
     caught_up: Option<u64>,
     /// The versions sent since then, by set ID.
     sent: BTreeMap<u32, u64>,
-    /// The IDs that a new agent has yet to get. Later changes cannot add to them.
+    /// The IDs that an empty agent has yet to get. Later changes cannot add to them.
     initial: Range<u32>,
     /// The IDs of other sets to send in full even if unchanged.
     resend: BTreeSet<u32>,
@@ -81,6 +82,10 @@ pub(super) struct MemberLane {
     refusal_reported: bool,
     /// Oversized sets that have not been reported yet.
     too_large: Vec<Arc<str>>,
+    /// See [`MemberLane::queue_changes`].
+    queued: VecDeque<Batch>,
+    /// The part of the latest batch that has not been sent.
+    rest: Option<MembersBatch>,
     in_flight: VecDeque<SentBatch>,
     /// See [`limits::MEMBER_WINDOW`].
     window: usize,
@@ -91,8 +96,7 @@ pub(super) struct MemberLane {
 }
 
 impl MemberLane {
-    /// An agent without a configuration (`is_cold`) gets every set, whatever it already has.
-    pub(super) fn new(agent_root: Digest, fleet: &Fleet, is_cold: bool) -> MemberLane {
+    pub(super) fn new(agent_root: Digest, fleet: &Fleet) -> MemberLane {
         let sets = fleet.members();
         let began_empty = agent_root == proxy_api::MemberTree::default().root();
         let (cursor, baseline) = if began_empty {
@@ -110,12 +114,14 @@ impl MemberLane {
             announced: IdSet::default(),
             caught_up: Some(cursor),
             sent: BTreeMap::new(),
-            initial: if began_empty || is_cold { 0..sets.by_id().len() as u32 } else { 0..0 },
+            initial: if began_empty { 0..sets.by_id().len() as u32 } else { 0..0 },
             resend: BTreeSet::new(),
             drops: BTreeMap::new(),
             refused: BTreeMap::new(),
             refusal_reported: false,
             too_large: Vec::new(),
+            queued: VecDeque::new(),
+            rest: None,
             in_flight: VecDeque::new(),
             window: fleet.sizes.member_window,
             paused: false,
@@ -133,13 +139,21 @@ impl MemberLane {
 
     /// Returns whether all changes up to this member version were sent.
     pub(super) fn sent_up_to(&self, version: u64) -> bool {
-        let has_sent_full_sets = self.has_sent_initial() && self.resend.is_empty();
-        matches!(self.baseline, Baseline::Known) && self.cursor >= version && has_sent_full_sets
+        self.lacks_only_changes() && self.cursor >= version
     }
 
-    /// Returns whether a new agent was sent every set that existed when it connected, except oversized ones.
-    pub(super) fn has_sent_initial(&self) -> bool {
-        self.initial.is_empty()
+    /// Returns whether all that remains to be sent are changes after the cursor. Churn cannot postpone this.
+    pub(super) fn lacks_only_changes(&self) -> bool {
+        let has_sent_full_sets = self.initial.is_empty() && self.resend.is_empty();
+        matches!(self.baseline, Baseline::Known) && has_sent_full_sets && self.queued.is_empty()
+    }
+
+    /// Queues all pending changes, so that later ones cannot replace them. Returns their last sequence number.
+    pub(super) fn queue_changes(&mut self, fleet: &Fleet) -> u64 {
+        while let Some(batch) = self.next_batch(fleet, None) {
+            self.queued.push_back(batch);
+        }
+        self.seq + self.queued.iter().map(|batch| batch.updates).sum::<u64>()
     }
 
     /// Returns the fleet's member version if nothing remains to be sent.
@@ -197,17 +211,29 @@ impl MemberLane {
             return None;
         }
 
-        let batch = self.next_batch(fleet, applied);
-        if batch.updates == 0 {
+        let Some(batch) = self.queued.pop_front().or_else(|| self.next_batch(fleet, applied)) else {
             self.paused = !self.in_flight.is_empty();
             return None;
-        }
+        };
         let seq = self.seq + 1;
         self.seq += batch.updates;
         self.last_size = batch.size;
         let completes = self.complete(fleet);
         self.in_flight.push_back(SentBatch { last_seq: self.seq, bytes: batch.encoded.len(), completes });
-        Some(Message::MembersBatch(MembersBatch { epoch: fleet.epoch(), seq, updates: batch.encoded.into() }))
+        self.rest = Some(MembersBatch { seq, updates: batch.encoded.into(), ..MembersBatch::default() });
+        self.next_part(fleet)
+    }
+
+    /// Returns the next part of a batch. It must precede any message with [`MemberLane::seq`].
+    pub(super) fn next_part(&mut self, fleet: &Fleet) -> Option<Message> {
+        let mut rest = self.rest.take()?;
+        let updates = rest.updates.split_to(rest.updates.len().min(fleet.sizes.member_part));
+        let part = MembersBatch { epoch: fleet.epoch(), updates, remaining: rest.updates.len() as u64, ..rest };
+        if part.remaining > 0 {
+            rest.offset += part.updates.len() as u64;
+            self.rest = Some(rest);
+        }
+        Some(Message::MembersBatch(part))
     }
 
     /// Returns whether a change of a set would have to wait for an ACK.

@@ -365,6 +365,9 @@ impl ServerSession {
     }
 
     fn poll_lanes(&mut self, now: u64, fleet: &mut Fleet) -> Option<ToAgent> {
+        if let Some(part) = self.lanes.as_mut()?.members.next_part(fleet) {
+            return Some(part);
+        }
         if fleet.is_sampled(&self.agent.uid) {
             self.next_heartbeat = self.next_heartbeat.min(now.saturating_add(limits::SAMPLE_MS));
         }
@@ -390,14 +393,20 @@ impl ServerSession {
     fn poll_config(&mut self, now: u64, fleet: &mut Fleet) -> Option<ToAgent> {
         let lanes = self.lanes.as_mut()?;
         // The first configuration makes a pod ready, so it waits for the endpoints without a timeout.
-        let lacks_endpoints = lanes.is_cold && !lanes.members.has_sent_initial();
+        let is_first = lanes.is_cold && lanes.config.applied().is_none();
+        let lacks_endpoints = is_first && lanes.config.is_idle() && !lanes.members.lacks_only_changes();
         if lacks_endpoints || self.permit_retry.is_some() {
             return None;
         }
 
         let ready = lanes.members.sent_up_to(fleet.member_version_at_root());
-        let message = lanes.config.poll(now, fleet, ready, lanes.members.seq())?;
-        if let (ToAgent::Begin(begin), Some(permit)) = (&message, &mut self.permit)
+        let mut message = lanes.config.poll(now, fleet, ready, lanes.members.seq())?;
+        let ToAgent::Begin(begin) = &mut message else { return Some(message) };
+        if is_first {
+            // The lane may never catch up with a busy tenant, so the agent waits for the sets as they are now.
+            begin.member_seq = lanes.members.queue_changes(fleet);
+        }
+        if let Some(permit) = &mut self.permit
             && !permit.used
         {
             permit.used = true;

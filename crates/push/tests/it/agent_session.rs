@@ -50,7 +50,12 @@ fn blob(bytes: &[u8]) -> Change {
 }
 
 fn batch(epoch: u64, seq: u64, update: &Members) -> Down {
-    Down::MembersBatch(MembersBatch { epoch, seq, updates: update.encode_length_delimited_to_vec().into() })
+    Down::MembersBatch(MembersBatch {
+        epoch,
+        seq,
+        updates: update.encode_length_delimited_to_vec().into(),
+        ..MembersBatch::default()
+    })
 }
 
 fn drop_of(name: &str) -> Members {
@@ -535,7 +540,12 @@ fn a_controller_that_ignores_the_window_or_the_batch_size_is_disconnected() {
 
     for extra in [0, 1] {
         let updates = encoded.repeat(limits::MEMBER_BATCH.div_ceil(encoded.len()) + extra).into();
-        let effects = Fixture::new().receive(Down::MembersBatch(MembersBatch { epoch: 5, seq: 1, updates }));
+        let effects = Fixture::new().receive(Down::MembersBatch(MembersBatch {
+            epoch: 5,
+            seq: 1,
+            updates,
+            ..MembersBatch::default()
+        }));
         assert_eq!(closed(&effects).is_some(), extra == 1);
     }
 }

@@ -324,3 +324,20 @@ fn a_canary_moves_on_from_a_released_configuration_that_has_left_the_history() {
     }
     canary.settle(&mut fleet);
 }
+
+#[test]
+fn a_huge_set_on_the_slowest_link_keeps_both_ends_alive() {
+    let mut fleet = fleet();
+    let mut pair = Pair::new(&mut fleet);
+    let members = (0..50_000).map(|n| format!("member-{n:06}:80").into()).collect();
+    fleet.publish(FleetChange { members: vec![("huge".into(), Some(members))], ..FleetChange::default() });
+    while let Some(message) = pair.server.poll(pair.now, &mut fleet) {
+        pair.now += prost::Message::encoded_len(&message) as u64 * 1_000 / limits::PUSH_BYTES_PER_S;
+        pair.server.step(pair.now, Input::Tick, &mut fleet);
+        pair.step_agent(agent_session::Input::Tick);
+        pair.step_agent(agent_session::Input::Received(message));
+        pair.reply(&mut fleet);
+    }
+    assert!(pair.now > 3 * limits::MISSES * limits::HEARTBEAT_MS);
+    assert_eq!((pair.server.closed(), pair.volume.member_tree.root()), (None, fleet.members().root()));
+}

@@ -154,14 +154,14 @@ fn down() -> impl Strategy<Value = Down> {
                     update.encode_length_delimited_to_vec()
                 };
                 let updates = updates.into_iter().flat_map(encode).chain(rest).collect();
-                Down::MembersBatch(MembersBatch { epoch, seq, updates })
+                Down::MembersBatch(MembersBatch { epoch, seq, updates, offset: 0, remaining: epoch % 2 })
             }
         ),
         (number(), number(), 0..3u32, text(), content(), prefix()).prop_map(
             |(epoch, seq, set_id, set_name, content, digest)| {
                 let content = content.or(Some(members::Content::Drop(MembersDrop {})));
                 let updates = Members { set_id, set_name, content, digest }.encode_length_delimited_to_vec().into();
-                Down::MembersBatch(MembersBatch { epoch, seq, updates })
+                Down::MembersBatch(MembersBatch { epoch, seq, updates, ..MembersBatch::default() })
             }
         ),
         (number(), target(), number(), digest()).prop_map(|(epoch, target, member_seq, member_root)| {

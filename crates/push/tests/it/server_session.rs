@@ -623,7 +623,7 @@ fn members_precede_the_configuration_that_references_them() {
 }
 
 #[test]
-fn the_first_configuration_waits_for_the_sets_at_hello_and_for_no_later_churn() {
+fn the_first_configuration_waits_for_all_its_sets_and_for_no_later_churn() {
     let mut fixture = Fixture::new(put("a", "0"));
     for n in 0..1_000 {
         fixture.fleet.publish(set(&format!("old-{n}"), &[]));
@@ -647,6 +647,23 @@ fn the_first_configuration_waits_for_the_sets_at_hello_and_for_no_later_churn() 
     }
     let before = updates(messages.iter().take_while(|message| name(message) != "Begin"));
     assert_eq!(before.iter().filter(|update| update.set_name.starts_with("old-")).count(), 1_000);
+
+    // Even sets that are deleted now reach the agent before the sequence number that it waits for.
+    let Some(Down::Begin(begin)) = messages.iter().find(|it| name(it) == "Begin").cloned() else { panic!() };
+    let names: Vec<_> = fixture.fleet.members().iter().map(|(name, _)| name.to_string()).collect();
+    let members = names.iter().flat_map(|name| gone(name).members).collect();
+    fixture.fleet.publish(FleetChange { members, ..put("a", "none") });
+    while fixture.session.member_updates_sent() < begin.member_seq {
+        fixture.ack(fixture.session.member_updates_sent());
+        let more = fixture.poll_all();
+        assert!(!more.is_empty());
+        messages.extend(more);
+    }
+    let mut sent: Vec<_> = updates(&messages).into_iter().map(|update| update.set_name).collect();
+    sent.truncate(begin.member_seq as usize);
+    sent.retain(|name| !name.is_empty());
+    sent.sort();
+    assert_eq!(sent, names);
 }
 
 #[test]

@@ -9,9 +9,9 @@ use proxy_api::{Digest, Key};
 use push::Version;
 use push::agent_session::MembersChange;
 
-use super::{Node, Stream};
+use super::Node;
 use crate::sim::manifests::{KEPT, NAMESPACES, mark_of_body, mark_of_member};
-use crate::sim::proxy::{Proxy, Reading, Readings};
+use crate::sim::proxy::{Reading, Readings};
 
 /// Returns the newest mark in a member update.
 pub(super) fn marks_of(set: &str, change: &MembersChange) -> Option<(String, u64)> {
@@ -22,24 +22,6 @@ pub(super) fn marks_of(set: &str, change: &MembersChange) -> Option<(String, u64
     };
     let mark = members.iter().filter_map(|member| mark_of_member(member)).max()?;
     Some((format!("member set {set}"), mark))
-}
-
-impl Stream {
-    /// Forgets the sets that were deleted. A set that is created later may arrive after the first configuration.
-    pub(crate) fn observe_sets(&mut self, fleet: &push::fleet::Fleet) {
-        if fleet.is_published() {
-            let sets = fleet.members();
-            let lasting = self.lasting_sets.get_or_insert_with(|| sets.iter().map(|(name, _)| name.clone()).collect());
-            lasting.retain(|name| sets.tree().get(name).is_some());
-        }
-    }
-
-    /// Asserts that a proxy has its endpoints before it loads the configuration that makes it ready.
-    pub(super) fn assert_has_lasting_sets(&self, pod: &str, proxy: &Proxy) {
-        for set in self.lasting_sets.iter().flatten() {
-            assert!(proxy.sets.contains_key(set), "{pod} becomes ready without the endpoints of {set}");
-        }
-    }
 }
 
 impl Node {
@@ -57,9 +39,9 @@ impl Node {
         assert!(!ready || facts.applied.is_some(), "{} is ready and has no configuration", self.name);
     }
 
-    /// Asserts that, without faults, members arrive before their pool.
-    pub(super) fn look_at_members(&self, readings: &mut Readings) {
-        for (key, body) in self.proxy.state.iter().filter(|_| self.calm) {
+    /// Asserts that, without faults, members arrive before their pool. In a first configuration, they always do.
+    pub(super) fn look_at_members(&self, is_first: bool, readings: &mut Readings) {
+        for (key, body) in self.proxy.state.iter().filter(|_| self.calm || is_first) {
             if let Some(set) = &readings.of(key, body).set {
                 assert!(self.proxy.sets.contains_key(set), "{}: {key} arrived before its members", self.name);
             }

@@ -9,7 +9,7 @@ use proto::v1::{Members, MembersDrop};
 use super::{Baseline, MemberLane, PendingDrop};
 use crate::fleet::{Fleet, MemberSet, Tombstone, UpdateSize};
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Batch {
     /// The length-delimited `Members` messages.
     pub(super) encoded: Vec<u8>,
@@ -25,14 +25,14 @@ impl Batch {
 
 impl MemberLane {
     /// Returns the next updates, if any. `applied` is the oldest serial that the agent may be running or loading.
-    pub(super) fn next_batch(&mut self, fleet: &Fleet, applied: Option<u64>) -> Batch {
+    pub(super) fn next_batch(&mut self, fleet: &Fleet, applied: Option<u64>) -> Option<Batch> {
         let mut batch = Batch::default();
         // Drops come first, so that a backlog of changes cannot make them pile up.
         self.add_drops(fleet, applied, &mut batch);
         self.add_full_sets(fleet, &mut batch);
         self.add_changes(fleet, &mut batch);
         self.add_drops(fleet, applied, &mut batch);
-        batch
+        (batch.updates > 0).then_some(batch)
     }
 
     fn add_drops(&mut self, fleet: &Fleet, applied: Option<u64>, batch: &mut Batch) {
