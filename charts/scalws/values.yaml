@@ -218,7 +218,7 @@ fleet:
     allowPrivilegeEscalation: false
     capabilities: {drop: [ALL]}
     readOnlyRootFilesystem: true
-  # Ready once the proxy has a configuration and listens. Lagging or losing the agent or the controller never makes it unready.
+  # Ready once the proxy has its first configuration and endpoints, and listens. Lagging or losing the agent or the controller never makes it unready.
   # On a busy node, the kubelet itself can take more than the default timeout of a second.
   readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
   # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.

@@ -3,7 +3,7 @@
 pub mod codec;
 mod redacted;
 
-/// Version 1 of the push protocol.
+/// The messages of the push protocol. `Hello` negotiates its version.
 // Generated code has no comments of its own where the `.proto` file gives none.
 #[allow(missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::unwrap_used)]
 pub mod v1 {

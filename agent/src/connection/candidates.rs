@@ -70,7 +70,7 @@ pub enum Outcome {
         /// The requested delay.
         retry_ms: u64,
     },
-    /// The candidate is the leader but is busy.
+    /// The leader has not raised its epoch in time, or no longer serves the fleet.
     RetryAfter {
         /// The requested delay.
         ms: u64,

@@ -303,10 +303,11 @@ impl<B: Bootstrap> Connector<B> {
         let credentials = self.enrollment.current(&attempt.address, Duration::from_millis(attempt.enroll_ms)).await;
         let credentials = credentials.inspect_err(|error| self.failed(&attempt, error)).ok()?;
         let limit = Duration::from_millis(attempt.connect_ms);
-        self.attempts.start(attempt, credentials);
+        self.attempts.start(attempt.clone(), credentials);
 
         let finished = timeout(limit, self.attempts.next_finished()).await;
         if finished.is_err() {
+            tracing::warn!(controller = attempt.address.push, repeats = true, "still connecting to the controller");
             self.candidates.not_opened(self.now_ms(), self.rng.random(), &Outcome::Slow);
         }
         finished.ok()
