@@ -30,9 +30,8 @@ use crate::volume::Volume;
 use freshness::FreshnessReporter;
 use ticket_keys::TicketKeyRelay;
 
-/// Maximum queued outgoing messages. Beyond this, the controller is considered unresponsive. Each member update
-/// in a full window may need a response, and takes more than 16 bytes.
-const OUTBOX: usize = push::limits::MEMBER_WINDOW / 16;
+/// Maximum queued outgoing messages. Beyond this, the controller is considered unresponsive.
+const OUTBOX: usize = push::limits::MEMBER_RESPONSES;
 /// Interval at which the loop reports progress and checks the volume.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -54,6 +54,8 @@ pub const EPOCH_MS: u64 = 5_000;
 pub const EPOCH_JUMP: u64 = 1 << 20;
 /// No batch of member updates is sent while this many bytes of them are unacknowledged.
 pub const MEMBER_WINDOW: usize = IN_FLIGHT as usize;
+/// Maximum number of responses to a full window. An update takes more than 16 bytes, and may need its own response.
+pub const MEMBER_RESPONSES: usize = MEMBER_WINDOW / 16;
 /// A batch of member updates ends once it has this many bytes. Less than the room that [`CONTENT`] leaves.
 pub const MEMBER_BATCH: usize = 32 * 1024;
 /// Maximum bytes of a batch in one message. At [`PUSH_BYTES_PER_S`], they arrive within the default heartbeat timeout.

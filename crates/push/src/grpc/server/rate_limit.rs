@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum burst, in messages.
+use crate::limits::MEMBER_RESPONSES;
+
+/// Maximum burst of unsolicited messages.
 const BURST: f64 = 2_048.0;
 /// Unsolicited messages allowed per second.
 const PER_SECOND: f64 = 100.0;
@@ -42,7 +44,10 @@ impl MessageLimit {
         // Message counts stay far below 2^53.
         #[allow(clippy::cast_precision_loss)]
         let responses = sent.saturating_sub(self.sent) as f64 * RESPONSES;
-        self.left = (self.left + time * PER_SECOND + responses).min(BURST);
+        if self.left < BURST {
+            self.left = (self.left + time * PER_SECOND).min(BURST);
+        }
+        self.left = (self.left + responses).min(MEMBER_RESPONSES as f64);
         self.at = now;
         self.sent = sent;
     }
@@ -51,6 +56,17 @@ impl MessageLimit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_update_of_a_full_window_may_get_a_response() {
+        let now = Instant::now();
+        let mut rate_limit = MessageLimit::new(now);
+        for _ in 0..MEMBER_RESPONSES {
+            assert_eq!(rate_limit.until(now, 1_000_000), None);
+            rate_limit.on_message(now, 1_000_000);
+        }
+        assert!(rate_limit.until(now, 1_000_000).is_some());
+    }
 
     #[test]
     fn responses_pass_and_floods_are_throttled() {
