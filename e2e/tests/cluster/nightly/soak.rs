@@ -147,7 +147,12 @@ fn combined_faults_cause_no_failures_or_leaks() -> Result<()> {
         if second_half.is_none() && round >= EVENTS && began.elapsed() > length / 2 {
             // A restarted controller grows until its histories are full.
             let changes = if seconds >= SETTLED { WARM_UP_CHANGES } else { 1 };
-            at_rate(50, changes, |_| edit(&fixture, rng.random_range(0..20), &mut rng))?;
+            at_rate(50, changes, |turn| {
+                let unready = turn as usize % 2;
+                fixture.shop.write("shop/web.yaml", &web.replacen("{ready: true}", "{ready: false}", unready))?;
+                edit(&fixture, rng.random_range(0..20), &mut rng)
+            })?;
+            fixture.shop.write("shop/web.yaml", &web)?;
             fixture.up.wait()?;
             second_half = Some(Instant::now());
         }
