@@ -59,6 +59,9 @@ struct Variant<'a> {
     backends: Backends<'a>,
 }
 
+/// A slot, why it is closed, and the state of its port.
+type DecidedSlot<'a> = (Slot<'a>, Option<String>, &'a PortOwner);
+
 /// Identifies what one fragment may hold: the fleet, the hostname of the listener, the hostname served, and the port.
 type Slot<'a> = (&'a FleetName, &'a Domain, &'a Domain, ListenerName);
 
@@ -349,15 +352,14 @@ impl<'a> Builder<'a> {
         Some(Problem::new(reason, field, why).so(&format!("the route {} until this is fixed", self.spec.refusal())))
     }
 
-    /// Decides one hostname on one listener. Returns its slot, why it is closed and the state of its port, or `None`
-    /// if the route is accepted but gets no requests there.
+    /// Decides one hostname on one listener. Returns `None` if the route is accepted but gets no requests there.
     fn decide(
         &mut self,
         fleet: Option<&'a FleetName>,
         site: &'a Site,
         domain: &'a Domain,
         field: &str,
-    ) -> Result<Option<(Slot<'a>, Option<String>, &'a PortOwner)>, Problem> {
+    ) -> Result<Option<DecidedSlot<'a>>, Problem> {
         let parent = &site.listener.parent;
         let listener = format_args!("listener {:?} of {} {}", site.listener.section.name, parent.kind(), parent.key());
         let not_served = || format!("{listener} is not served; see its status");
