@@ -150,6 +150,12 @@ impl MemberLane {
 
     /// Queues all pending changes, so that later ones cannot replace them. Returns their last sequence number.
     pub(super) fn queue_changes(&mut self, fleet: &Fleet) -> u64 {
+        if !fleet.members().remembers(self.cursor) {
+            // Only deletions were forgotten, so the other changes need not wait for the resync.
+            let cursor = self.cursor;
+            self.start_resync(fleet);
+            self.cursor = cursor;
+        }
         while let Some(batch) = self.next_batch(fleet, None) {
             self.queued.push_back(batch);
         }
