@@ -534,7 +534,8 @@ fn a_proxy_that_is_slow_or_disconnected_when_its_class_is_deleted_still_removes_
         if is_disconnected {
             relay.set(RelayMode::Cut);
             plane.kubectl(&["delete", "ingressclass", "edge"])?;
-            wait("the agent tries to replace its certificate", &|| Ok(proxy.logs().contains("enrollment refused")))?;
+            wait("the controller sees the deletion", &|| Ok(fixture.enroll(&token)?.is_err()))?;
+            wait("the agent fails to reconnect", &|| Ok(proxy.logs().contains("failed to connect")))?;
             ensure!(responds(503), "the fault did not delay the push");
             relay.set(RelayMode::Open);
         } else {
