@@ -170,6 +170,11 @@ fn queries() -> Result<Vec<(String, String)>> {
 
 /// Changes in both lanes, a refused object, a Service without endpoints, and requests that succeed and fail.
 fn work(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
+    // Only a budget that is nearly used up has a series.
+    let budget = r#"{"spec": {"settings": {"tenancy": {"budget": {"namespaces": {"default": 4096}}}}}}"#;
+    fixture.plane.kubectl(&["patch", "proxyfleet/edge", "--namespace=scalws", "--type=merge", "--patch", budget])?;
+    fixture.plane.apply(&ingress("default", "large", "large.example.com", "still", 80))?;
+
     let typo = "metadata: {annotations: {nginx.ingress.kubernetes.io/allowlist-source-range: 10.0.0.0/33}, ";
     fixture
         .plane
