@@ -319,16 +319,40 @@ async fn an_agent_enrolls_again_only_if_its_certificate_is_rejected() {
     .await;
     assert_eq!(leader.enrollments(), 1);
 
-    let (_, other_ca) = crate::fake_controller::ca();
-    let own = ca.load().server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(600)).unwrap();
-    let rejecting = tls::slot(tls::push_server(&own, other_ca.load().bundle()).unwrap());
-    let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-    tokio::spawn(server::serve(
-        listener,
-        rejecting,
-        Default::default(),
-        leader.handler.clone(),
-        std::future::pending(),
-    ));
+    serve_with_other_ca(tokio::net::TcpListener::from_std(listener).unwrap(), &leader, &ca.load());
     until("the agent enrolls again", || leader.enrollments() > 1).await;
+}
+
+/// A pod whose fleet has lost its class cannot enroll, but must still learn that its routes are gone.
+#[tokio::test]
+async fn an_agent_whose_enrollment_is_refused_still_connects_with_its_certificate() {
+    let (_, ca) = crate::fake_controller::ca();
+    let leader = Controller::replica(&ca, "127.0.0.3", 1, Role::Leading, 300);
+    let published = leader.handler.fleet.publish(change("1"));
+    let listener = tokio::net::TcpListener::bind("127.0.0.3:0").await.unwrap();
+    let addresses = Addresses { push: listener.local_addr().unwrap().to_string(), ..leader.addresses.clone() };
+    let _agent = Agent::start(vec![addresses], &ca);
+
+    // The agent connects only once it has its certificate.
+    drop(listener.accept().await.unwrap());
+    leader.refuse_enrollments();
+    let slot = serve_with_other_ca(listener, &leader, &ca.load());
+    until("the agent fails to replace its certificate", || leader.enrollments() > 1).await;
+
+    slot.store(push_tls(&ca.load(), &ca.load()).load_full());
+    until("the configuration is applied", || leader.applied(published.root)).await;
+}
+
+fn push_tls(own: &Ca, trusted: &Ca) -> tls::TlsSlot {
+    let own = own.server_identity(tls::CONTROLLER_NAME, SystemTime::now(), Duration::from_secs(600)).unwrap();
+    tls::slot(tls::push_server(&own, trusted.bundle()).unwrap())
+}
+
+/// Serves the fleet of `controller` with a certificate of `ca`, but rejects the agents of that CA.
+fn serve_with_other_ca(listener: tokio::net::TcpListener, controller: &Controller, ca: &Ca) -> tls::TlsSlot {
+    let (_, other_ca) = crate::fake_controller::ca();
+    let slot = push_tls(ca, &other_ca.load());
+    let handler = Arc::clone(&controller.handler);
+    tokio::spawn(server::serve(listener, Arc::clone(&slot), Default::default(), handler, std::future::pending()));
+    slot
 }

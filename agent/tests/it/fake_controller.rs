@@ -1,7 +1,7 @@
 //! Runs enrollment and push listeners on loopback, in a separate runtime.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -32,7 +32,13 @@ pub fn ca() -> (String, Arc<ArcSwap<Ca>>) {
 pub type SharedAddresses = Arc<Mutex<Option<Addresses>>>;
 
 /// Accepts the token `right` and join tokens of its CA, and counts enrollments.
-struct Tokens(JoinKey, Arc<AtomicUsize>);
+struct Tokens(JoinKey, Arc<Enrollments>);
+
+#[derive(Default)]
+struct Enrollments {
+    count: AtomicUsize,
+    are_refused: AtomicBool,
+}
 
 pub fn identity() -> AgentIdentity {
     AgentIdentity::new(FleetId::new("scalws", "default"), "replica-0", "uid-0").unwrap()
@@ -41,7 +47,10 @@ pub fn identity() -> AgentIdentity {
 impl Authenticator for Tokens {
     async fn authenticate(&self, token: Zeroizing<String>) -> Option<AgentIdentity> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
-        self.1.fetch_add(1, Ordering::SeqCst);
+        self.1.count.fetch_add(1, Ordering::SeqCst);
+        if self.1.are_refused.load(Ordering::SeqCst) {
+            return None;
+        }
         if *token == "right" { Some(identity()) } else { self.0.verify(&token, now).ok() }
     }
 }
@@ -84,7 +93,7 @@ fn slots(ca: &Ca) -> [tls::TlsSlot; 2] {
 pub struct Controller {
     pub handler: Arc<TestHandler>,
     pub addresses: Addresses,
-    enrolled: Arc<AtomicUsize>,
+    enrolled: Arc<Enrollments>,
     ca: Arc<ArcSwap<Ca>>,
     /// The TLS configurations of the push and enrollment listeners.
     slots: [tls::TlsSlot; 2],
@@ -127,7 +136,7 @@ impl Controller {
         });
         let slots = slots(&ca.load());
         let [push_tls, enroll_tls] = slots.clone();
-        let enrolled = Arc::new(AtomicUsize::new(0));
+        let enrolled = Arc::new(Enrollments::default());
         let (counted, current) = (enrolled.clone(), ca.clone());
         let bind = || {
             let listener = std::net::TcpListener::bind((host, 0)).unwrap();
@@ -167,7 +176,12 @@ impl Controller {
     }
 
     pub fn enrollments(&self) -> usize {
-        self.enrolled.load(Ordering::SeqCst)
+        self.enrolled.count.load(Ordering::SeqCst)
+    }
+
+    /// Rejects every token from now on.
+    pub fn refuse_enrollments(&self) {
+        self.enrolled.are_refused.store(true, Ordering::SeqCst);
     }
 
     /// Simulates SIGSTOP: the kernel accepts connections, but nothing responds.
