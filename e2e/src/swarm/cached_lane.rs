@@ -156,9 +156,8 @@ mod tests {
         let members = fixed.chain([manifest_set::member_of(serial).into()]).collect();
         let from = fleet.members().version();
         fleet.publish(FleetChange { members: vec![("set".into(), Some(members))], ..FleetChange::default() });
-        let mut updates = Vec::new();
-        fleet.members().get("set").unwrap().encode_update(Some(from), from == 0, &mut updates).unwrap();
-        MembersBatch { epoch: 1, seq: from + 1, updates: updates.into(), ..MembersBatch::default() }
+        let update = fleet.members().get("set").unwrap().encode_update(Some(from), from == 0).unwrap();
+        MembersBatch { epoch: 1, seq: from + 1, updates: update.bytes.to_vec().into(), ..MembersBatch::default() }
     }
 
     type Agent = (CachedLane, SwarmMembers);

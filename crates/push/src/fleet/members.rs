@@ -12,8 +12,7 @@ use proxy_api::{Digest, MemberTree};
 
 use crate::limits::{self, Sizes};
 use bucket_history::BucketHistory;
-use update::EncodedUpdate;
-pub use update::UpdateSize;
+pub use update::{EncodedUpdate, UpdateSize};
 
 /// A delta between two states of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,6 +11,7 @@ mod gate;
 mod history;
 mod members;
 mod quarantined;
+mod reconnects;
 mod refusals;
 mod secrets;
 mod snapshots;
@@ -29,7 +30,7 @@ use crate::secret::Secret;
 pub use admission::{Admission, Admitted};
 pub use frames::Frames;
 pub use gate::Gate;
-pub use members::{MemberSet, MemberSets, SetDelta, Tombstone, UpdateSize};
+pub use members::{EncodedUpdate, MemberSet, MemberSets, SetDelta, Tombstone, UpdateSize};
 pub use refusals::{Refusals, Retry};
 pub use snapshots::Desired;
 
@@ -37,6 +38,7 @@ use bodies::Bodies;
 use frames::FrameCache;
 use history::History;
 use quarantined::Quarantined;
+use reconnects::Reconnects;
 use secrets::Secrets;
 use snapshots::Snapshots;
 
@@ -117,6 +119,7 @@ pub struct Fleet {
     refusals: BTreeMap<Arc<str>, Refusals>,
     admission: Arc<Admission>,
     pub(crate) gate: Gate,
+    pub(crate) reconnects: Reconnects,
     snapshots: Snapshots,
     sampled: BTreeSet<Arc<str>>,
     pub(crate) sizes: Sizes,
@@ -147,6 +150,7 @@ impl Fleet {
             refusals: BTreeMap::new(),
             admission: Arc::new(Admission::default()),
             gate: Gate::default(),
+            reconnects: Reconnects::default(),
             snapshots: Snapshots::default(),
             sampled: BTreeSet::new(),
             sizes: Sizes::default(),

@@ -56,7 +56,7 @@ impl ServerSession {
         config.is_proxy_down = facts.scalwsd_state == "down";
         let is_cold = facts.applied.is_none();
         let members = MemberLane::new(facts.member_root, fleet);
-        self.lanes = Some(Lanes { config, members, is_cold, reported: None });
+        self.lanes = Some(Lanes { config, members, is_cold, reported: None, changes_due: 0, deferred_until: None });
     }
 
     /// Welcomes the agent if its epoch is acceptable.
@@ -120,6 +120,9 @@ impl ServerSession {
 
     pub(super) fn welcome(&mut self, now: u64, fleet: &mut Fleet) -> ToAgent {
         self.phase = Phase::Live;
+        if !self.welcomed && self.applied().is_some() {
+            fleet.reconnects.record(now);
+        }
         self.welcomed = true;
         self.next_heartbeat = now.saturating_add(self.heartbeat_ms);
         self.events.push(Event::Welcomed);

@@ -17,10 +17,10 @@ impl ServerSession {
     pub fn interest(&self) -> Interest {
         match (&self.phase, &self.lanes) {
             (Phase::Live, Some(lanes)) if self.permit_retry.is_some() => {
-                Interest { configuration: false, members: !lanes.is_cold && !lanes.members.awaits_ack() }
+                Interest { configuration: false, members: !lanes.is_cold && !lanes.members_wait() }
             }
             (Phase::Live, Some(lanes)) => {
-                Interest { configuration: lanes.config.is_idle(), members: !lanes.members.awaits_ack() }
+                Interest { configuration: lanes.config.is_idle(), members: !lanes.members_wait() }
             }
             _ => Interest { configuration: true, members: true },
         }

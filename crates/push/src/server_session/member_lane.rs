@@ -84,8 +84,8 @@ pub(super) struct MemberLane {
     too_large: Vec<Arc<str>>,
     /// See [`MemberLane::queue_changes`].
     queued: VecDeque<Batch>,
-    /// The part of the latest batch that has not been sent.
-    rest: Option<MembersBatch>,
+    /// The latest batch and the offset of its next part, until all parts are sent.
+    sending: Option<(Batch, usize)>,
     in_flight: VecDeque<SentBatch>,
     /// See [`limits::MEMBER_WINDOW`].
     window: usize,
@@ -121,7 +121,7 @@ impl MemberLane {
             refusal_reported: false,
             too_large: Vec::new(),
             queued: VecDeque::new(),
-            rest: None,
+            sending: None,
             in_flight: VecDeque::new(),
             window: fleet.sizes.member_window,
             paused: false,
@@ -159,7 +159,7 @@ impl MemberLane {
         while let Some(batch) = self.next_batch(fleet, None) {
             self.queued.push_back(batch);
         }
-        self.seq + self.queued.iter().map(|batch| batch.updates).sum::<u64>()
+        self.seq + self.queued.iter().map(Batch::count).sum::<u64>()
     }
 
     /// Returns the fleet's member version if nothing remains to be sent.
@@ -221,23 +221,27 @@ impl MemberLane {
             self.paused = !self.in_flight.is_empty();
             return None;
         };
-        let seq = self.seq + 1;
-        self.seq += batch.updates;
+        self.seq += batch.count();
         self.last_size = batch.size;
         let completes = self.complete(fleet);
-        self.in_flight.push_back(SentBatch { last_seq: self.seq, bytes: batch.encoded.len(), completes });
-        self.rest = Some(MembersBatch { seq, updates: batch.encoded.into(), ..MembersBatch::default() });
+        self.in_flight.push_back(SentBatch { last_seq: self.seq, bytes: batch.bytes, completes });
+        self.sending = Some((batch, 0));
         self.next_part(fleet)
     }
 
     /// Returns the next part of a batch. It must precede any message with [`MemberLane::seq`].
     pub(super) fn next_part(&mut self, fleet: &Fleet) -> Option<Message> {
-        let mut rest = self.rest.take()?;
-        let updates = rest.updates.split_to(rest.updates.len().min(fleet.sizes.member_part));
-        let part = MembersBatch { epoch: fleet.epoch(), updates, remaining: rest.updates.len() as u64, ..rest };
+        let (batch, offset) = self.sending.take()?;
+        let end = batch.bytes.min(offset + fleet.sizes.member_part);
+        let part = MembersBatch {
+            epoch: fleet.epoch(),
+            seq: self.seq + 1 - batch.count(),
+            updates: batch.part(offset..end).into(),
+            offset: offset as u64,
+            remaining: (batch.bytes - end) as u64,
+        };
         if part.remaining > 0 {
-            rest.offset += part.updates.len() as u64;
-            self.rest = Some(rest);
+            self.sending = Some((batch, end));
         }
         Some(Message::MembersBatch(part))
     }

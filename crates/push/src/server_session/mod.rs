@@ -99,6 +99,21 @@ struct Lanes {
     is_cold: bool,
     /// The member version that was reported last.
     reported: Option<u64>,
+    /// The first heartbeat after the member lane last caught up. Changes are never deferred beyond it.
+    changes_due: u64,
+    /// Set while member changes are pending, but wait for other agents to reconnect.
+    deferred_until: Option<u64>,
+}
+
+impl Lanes {
+    fn deadline(&self) -> Option<u64> {
+        [self.config.deadline(), self.members.deadline(), self.deferred_until].into_iter().flatten().min()
+    }
+
+    /// Returns whether a change of a member set would have to wait for an ACK or a timer.
+    fn members_wait(&self) -> bool {
+        self.members.awaits_ack() || self.deferred_until.is_some()
+    }
 }
 
 impl ServerSession {
@@ -159,9 +174,8 @@ impl ServerSession {
             Phase::Epoch { until, .. } => Some(*until),
             _ => None,
         };
-        let lanes = if matches!(self.phase, Phase::Live) { self.lanes.as_ref() } else { None };
         let lanes =
-            lanes.and_then(|lanes| [lanes.config.deadline(), lanes.members.deadline()].into_iter().flatten().min());
+            if matches!(self.phase, Phase::Live) { self.lanes.as_ref().and_then(Lanes::deadline) } else { None };
         let permit = self.permit.as_ref().map(|permit| permit.until);
         let heartbeat = if self.heartbeat_waits { self.latest_heartbeat() } else { self.next_heartbeat };
         [Some(silence), Some(heartbeat), phase, lanes, permit, self.permit_retry].into_iter().flatten().min()
@@ -424,7 +438,20 @@ impl ServerSession {
 
         // A transfer that could begin does not wait for a member ACK.
         let urgent = lanes.config.is_idle() && !lanes.members.sent_up_to(fleet.member_version_at_root());
+
+        // While other agents reconnect, changes share the write and the response of a heartbeat.
+        let version = fleet.members().version();
+        let until = lanes.changes_due.min(fleet.reconnects.defer_until());
+        let may_defer = lanes.members.lacks_only_changes() && !lanes.members.sent_up_to(version) && !urgent;
+        lanes.deferred_until = (may_defer && now < until).then_some(until);
+        if lanes.deferred_until.is_some() {
+            return None;
+        }
+
         let message = lanes.members.poll(now, fleet, lanes.config.serial_in_use(fleet), urgent);
+        if lanes.members.sent_up_to(version) {
+            lanes.changes_due = self.next_heartbeat;
+        }
         for set in lanes.members.take_too_large() {
             let code = rejection::TOO_LARGE.to_owned();
             let message = "the member set exceeds the size limit".to_owned();

@@ -30,11 +30,15 @@ struct Pair {
 impl Pair {
     /// Connects an agent and brings it up to date.
     fn connect(fleet: &mut Fleet, volume: Volume) -> Pair {
+        Pair::connect_at(0, fleet, volume)
+    }
+
+    fn connect_at(now: u64, fleet: &mut Fleet, volume: Volume) -> Pair {
         static NEXT_UID: AtomicU64 = AtomicU64::new(0);
         let uid = NEXT_UID.fetch_add(1, Ordering::Relaxed).to_string().into();
-        let server = ServerSession::new(Agent { uid, name: "agent".to_owned() }, Role::Leading, 0);
+        let server = ServerSession::new(Agent { uid, name: "agent".to_owned() }, Role::Leading, now);
         let agent = AgentSession::new(limits::STAGING);
-        let mut pair = Pair { now: 0, server, agent, volume, replies: Vec::new(), has_listed_sets: false };
+        let mut pair = Pair { now, server, agent, volume, replies: Vec::new(), has_listed_sets: false };
         let facts = pair.volume.facts(1);
         pair.step_agent(agent_session::Input::Connected(facts));
         pair.settle(fleet);
@@ -340,4 +344,80 @@ fn a_huge_set_on_the_slowest_link_keeps_both_ends_alive() {
     }
     assert!(pair.now > 3 * limits::MISSES * limits::HEARTBEAT_MS);
     assert_eq!((pair.server.closed(), pair.volume.member_tree.root()), (None, fleet.members().root()));
+}
+
+#[test]
+fn sessions_share_a_huge_set_while_they_send_it() {
+    let mut fleet = fleet();
+    let mut pairs = [(); 5].map(|()| Pair::new(&mut fleet));
+    let members = (0..50_000).map(|n| format!("member-{n:06}:80").into()).collect();
+    fleet.publish(FleetChange { members: vec![("huge".into(), Some(members))], ..FleetChange::default() });
+    let encoded = fleet.members().get("huge").unwrap().encode_update(None, true).unwrap().bytes;
+    let before = Arc::strong_count(&encoded);
+
+    for pair in &mut pairs {
+        let first_part = pair.server.poll(0, &mut fleet).unwrap();
+        pair.step_agent(agent_session::Input::Received(first_part));
+    }
+    assert_eq!(Arc::strong_count(&encoded), before + pairs.len());
+
+    for pair in &mut pairs {
+        pair.settle(&mut fleet);
+    }
+    assert_eq!(Arc::strong_count(&encoded), before);
+}
+
+#[test]
+fn one_reconnect_defers_a_change_by_25_ms_and_a_new_pod_not_at_all() {
+    let mut fleet = fleet();
+    let mut pair = Pair::new(&mut fleet);
+    let volume = Pair::new(&mut fleet).volume;
+    fleet.publish(endpoint(0, 1));
+    assert_eq!(pair.settle(&mut fleet), (1, 1));
+
+    Pair::connect(&mut fleet, volume);
+    fleet.publish(endpoint(0, 2));
+    assert_eq!(pair.send(&mut fleet), []);
+    assert_eq!((pair.server.deadline(), pair.server.interest().members), (Some(25), false));
+
+    pair.now = 25;
+    assert_eq!(pair.settle(&mut fleet), (1, 1));
+    assert!(pair.server.interest().members);
+}
+
+#[test]
+fn during_endless_reconnects_changes_go_with_each_heartbeat_however_late_the_timers_are() {
+    for timer_delay in [0, limits::HEARTBEAT_MS / 2] {
+        let mut fleet = fleet();
+        let mut pair = Pair::new(&mut fleet);
+        let mut volume = Pair::new(&mut fleet).volume;
+        let period = limits::HEARTBEAT_MS + timer_delay;
+        for now in (20..=2 * period).step_by(20) {
+            fleet.publish(endpoint(now % SETS, now));
+            // This agent gets what it has missed at once, or `connect_at` fails.
+            volume = Pair::connect_at(now, &mut fleet, volume).volume;
+
+            pair.now = now;
+            if now % period == 0 {
+                assert_eq!(pair.settle(&mut fleet), (2, 2), "a batch and a heartbeat");
+            } else if now % period < limits::HEARTBEAT_MS {
+                assert_eq!(pair.send(&mut fleet), [], "at {now} ms");
+            }
+        }
+
+        pair.now += 250;
+        fleet.publish(endpoint(0, 1));
+        assert_eq!(pair.settle(&mut fleet), (1, 1), "changes are sent at once again");
+    }
+}
+
+#[test]
+fn a_route_and_its_new_set_do_not_wait_for_reconnects() {
+    let mut fleet = fleet();
+    let mut pair = Pair::new(&mut fleet);
+    let volume = Pair::new(&mut fleet).volume;
+    Pair::connect(&mut fleet, volume);
+    fleet.publish(FleetChange { members: endpoint(SETS, 1).members, ..route(1) });
+    let messages = pair.send(&mut fleet);
+    assert!(matches!(messages[..], [Down::MembersBatch(_), Down::Begin(_)]), "{messages:?}");
 }

@@ -36,13 +36,16 @@ impl UpdateSize {
     }
 }
 
-/// A length-delimited update to the current state of a set.
-pub(super) struct EncodedUpdate {
+/// An update to the current state of a set.
+#[derive(Clone, Debug)]
+pub struct EncodedUpdate {
     /// The member version of the delta's base, or `None` for the full set.
     base: Option<u64>,
     named: bool,
-    bytes: Box<[u8]>,
-    size: UpdateSize,
+    /// The length-delimited `Members` message, which all sessions share.
+    pub bytes: Arc<[u8]>,
+    /// What it contains.
+    pub size: UpdateSize,
 }
 
 impl MemberSet {
@@ -71,26 +74,24 @@ impl MemberSet {
         self.base_and_delta(from).filter(|(_, delta)| delta.saves > overhead)
     }
 
-    /// Appends the shortest update for an agent that has the set as of member version `from`, or `None` if that is
+    /// Returns the shortest update for an agent that has the set as of member version `from`, or `None` if that is
     /// unknown. The first update for a set on a stream must be `named`. Returns `None` if the set is too large.
-    pub fn encode_update(&self, from: Option<u64>, named: bool, batch: &mut Vec<u8>) -> Option<UpdateSize> {
+    pub fn encode_update(&self, from: Option<u64>, named: bool) -> Option<EncodedUpdate> {
         let base = from.and_then(|from| self.shorter_delta(from, named)).map(|(base, _)| base);
         let mut cache = self.encoded.borrow_mut();
         if let Some(cached) = cache.iter().find(|update| update.base == base && update.named == named) {
-            batch.extend_from_slice(&cached.bytes);
-            return Some(cached.size);
+            return Some(cached.clone());
         }
         if self.is_too_large {
             return None;
         }
 
         let update = self.update(base, named);
-        let bytes = update.encode_length_delimited_to_vec();
-        let size = UpdateSize::of(&update);
-        batch.extend_from_slice(&bytes);
+        let bytes = update.encode_length_delimited_to_vec().into();
+        let encoded = EncodedUpdate { base, named, bytes, size: UpdateSize::of(&update) };
         cache.reserve_exact(1);
-        cache.push(EncodedUpdate { base, named, bytes: bytes.into(), size });
-        Some(size)
+        cache.push(encoded.clone());
+        Some(encoded)
     }
 }
 
@@ -109,9 +110,8 @@ mod tests {
             }
             for set in sets.by_id() {
                 for (from, named) in (0..set.version).flat_map(|from| [(from, false), (from, true)]) {
-                    let mut batch = Vec::new();
-                    set.encode_update(Some(from), named, &mut batch).unwrap();
-                    assert_eq!(batch, set.update(Some(from), named).encode_length_delimited_to_vec());
+                    let encoded = set.encode_update(Some(from), named).unwrap();
+                    assert_eq!(*encoded.bytes, set.update(Some(from), named).encode_length_delimited_to_vec());
                 }
                 // The full set and a delta from each earlier state, both with and without the name.
                 assert_eq!(set.encoded.borrow().len(), 2 * serial);

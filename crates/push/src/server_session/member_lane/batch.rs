@@ -1,5 +1,6 @@
 //! Fills a batch with the member updates that an agent lacks, from the encodings that the fleet has cached.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -11,15 +12,39 @@ use crate::fleet::{Fleet, MemberSet, Tombstone, UpdateSize};
 
 #[derive(Debug, Default)]
 pub(super) struct Batch {
-    /// The length-delimited `Members` messages.
-    pub(super) encoded: Vec<u8>,
-    pub(super) updates: u64,
+    /// The length-delimited `Members` messages. They are not copied, because a tenant chooses their size, and thousands
+    /// of sessions can hold them at once.
+    updates: Vec<Arc<[u8]>>,
+    pub(super) bytes: usize,
     pub(super) size: UpdateSize,
 }
 
 impl Batch {
+    /// Returns the number of updates, each of which takes a sequence number.
+    pub(super) fn count(&self) -> u64 {
+        self.updates.len() as u64
+    }
+
+    /// Copies a range of the batch's bytes.
+    pub(super) fn part(&self, range: Range<usize>) -> Vec<u8> {
+        let mut part = Vec::with_capacity(range.len());
+        let mut position = 0;
+        for update in &self.updates {
+            let start = range.start.saturating_sub(position).min(update.len());
+            let end = range.end.saturating_sub(position).min(update.len());
+            part.extend_from_slice(&update[start..end]);
+            position += update.len();
+        }
+        part
+    }
+
     fn has_room(&self, fleet: &Fleet) -> bool {
-        self.encoded.len() < fleet.sizes.member_batch
+        self.bytes < fleet.sizes.member_batch
+    }
+
+    fn push(&mut self, update: Arc<[u8]>) {
+        self.bytes += update.len();
+        self.updates.push(update);
     }
 }
 
@@ -32,7 +57,7 @@ impl MemberLane {
         self.add_full_sets(fleet, &mut batch);
         self.add_changes(fleet, &mut batch);
         self.add_drops(fleet, applied, &mut batch);
-        (batch.updates > 0).then_some(batch)
+        (batch.count() > 0).then_some(batch)
     }
 
     fn add_drops(&mut self, fleet: &Fleet, applied: Option<u64>, batch: &mut Batch) {
@@ -51,9 +76,7 @@ impl MemberLane {
                 update.set_id = set.id();
                 self.announced.remove(set.id());
             }
-            // A `Vec` grows as needed, so this cannot fail.
-            let _ = update.encode_length_delimited(&mut batch.encoded);
-            batch.updates += 1;
+            batch.push(update.encode_length_delimited_to_vec().into());
         }
     }
 
@@ -105,15 +128,15 @@ impl MemberLane {
         self.record_sent(fleet, set);
 
         let named = !self.announced.contains(set.id());
-        let Some(size) = set.encode_update(from, named, &mut batch.encoded) else {
+        let Some(update) = set.encode_update(from, named) else {
             self.refused.insert(Arc::clone(set.name()), set.digest());
             self.refusal_reported = true;
             self.too_large.push(Arc::clone(set.name()));
             return;
         };
         self.announced.insert(set.id());
-        batch.updates += 1;
-        batch.size.include(size);
+        batch.push(update.bytes);
+        batch.size.include(update.size);
     }
 
     fn record_sent(&mut self, fleet: &Fleet, set: &MemberSet) {
