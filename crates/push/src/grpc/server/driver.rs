@@ -28,6 +28,9 @@ use crate::server_session::{Agent, Close, Event, Input, Role, ServerSession};
 
 /// Minimum interval between ticks. A deadline stays due while the peer blocks writes.
 const TICK: Duration = Duration::from_millis(50);
+/// A session yields once it has sent this many member updates. If each caught up at once, the last of thousands would
+/// wait so long for its turn that its agent would miss the heartbeats and reconnect.
+const UPDATES_PER_POLL: u64 = 128;
 
 /// The state that all sessions of a listener share.
 pub(super) struct Listener<H> {
@@ -150,6 +153,7 @@ impl<H: SessionHandler> Driver<H> {
 
     /// Runs the session until it is closed.
     pub(super) fn poll(&mut self, http2: &mut Http2, context: &mut Context<'_>) -> Poll<()> {
+        let updates_before = self.state.session.member_updates_sent();
         for _ in 0..TURNS {
             let ready = ready!(self.registered.signal.poll_take(context));
             if let Err(close) = self.turn(http2, ready) {
@@ -157,6 +161,11 @@ impl<H: SessionHandler> Driver<H> {
             }
             let Some(deadline) = self.state.session.deadline() else { return Poll::Ready(()) };
             self.arm(deadline, ready & TIMER != 0);
+
+            let has_flushed = ready & CONNECTION != 0;
+            if has_flushed && self.state.session.member_updates_sent() > updates_before + UPDATES_PER_POLL {
+                break;
+            }
         }
         context.waker().wake_by_ref();
         Poll::Pending
