@@ -40,6 +40,10 @@ impl SentBytes {
     }
 }
 
+/// A leader of many agents sends heartbeats less often. An agent leaves after it has missed three, and its return costs
+/// far more than they do, so a leader that needs that long for a round over all agents would never recover.
+const HEARTBEAT_MS_PER_AGENT: u64 = 5;
+
 /// The controller's handler for all push sessions.
 #[derive(Debug)]
 pub struct Sessions {
@@ -180,6 +184,10 @@ impl SessionHandler for Sessions {
         self.is_member(agent)
     }
 
+    fn expected_agents(&self) -> usize {
+        self.publisher.report.read(|report| report.proxies().fleets().values().map(|fleet| fleet.agents.len()).sum())
+    }
+
     fn role(&self) -> watch::Receiver<Role> {
         self.lead.role.subscribe()
     }
@@ -254,7 +262,9 @@ impl SessionHandler for Sessions {
 
     fn heartbeat_ms(&self) -> u64 {
         let (shortest, longest) = limits::HEARTBEAT_RANGE_MS;
-        self.lead.heartbeat_ms.unwrap_or(limits::HEARTBEAT_MS).clamp(shortest, longest)
+        let for_failover = self.lead.heartbeat_ms.unwrap_or(limits::HEARTBEAT_MS);
+        let for_load = self.expected_agents() as u64 * HEARTBEAT_MS_PER_AGENT;
+        for_failover.max(for_load).clamp(shortest, longest)
     }
 
     fn push_started(&self, context: &SessionContext, session: u64, push: Push) -> Option<String> {
@@ -310,6 +320,26 @@ mod tests {
         assert_eq!(recorded.collect::<Vec<_>>(), [1, 6, 11]);
         assert_eq!(throttle.deferred, Some(12));
         assert_eq!((throttle.acknowledged(13, 13, 600_001), throttle.deferred), (Some(13), None));
+    }
+
+    #[test]
+    fn the_heartbeat_interval_grows_with_the_expected_agents_up_to_its_maximum() {
+        let fleet = FleetName::new("edge", "public");
+        let registry = &mut Registry::default();
+        let publisher = Publisher::new([fleet.clone()], 1, registry);
+        let lead = Leadership {
+            role: watch::Sender::new(Role::Leading),
+            term: Arc::new(Term::endless()),
+            epochs: Epochs::Lease(watch::Sender::new(0)),
+            heartbeat_ms: Some(1_500),
+        };
+        let sessions = Sessions::new(publisher.clone(), lead, None, SentBytes::new(registry));
+
+        for (pods, heartbeat_ms) in [(0, 1_500), (300, 1_500), (600, 3_000), (5_000, 5_000)] {
+            let names = (0..pods).map(|pod: usize| (pod.to_string(), Default::default()));
+            publisher.report.set_expected_pods(&fleet, names.collect());
+            assert_eq!((sessions.expected_agents(), sessions.heartbeat_ms()), (pods, heartbeat_ms));
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -42,6 +42,7 @@ struct TestHandler {
     role: watch::Sender<Role>,
     /// Whether the leadership has expired without a role update.
     lapsed: AtomicBool,
+    expected_agents: AtomicUsize,
     events: Mutex<Vec<(String, u64, Event)>>,
 }
 
@@ -55,6 +56,10 @@ impl SessionHandler for TestHandler {
 
     fn role(&self) -> watch::Receiver<Role> {
         self.role.subscribe()
+    }
+
+    fn expected_agents(&self) -> usize {
+        self.expected_agents.load(Ordering::SeqCst)
     }
 
     fn still_leads(&self) -> bool {
@@ -112,6 +117,7 @@ impl Controller {
             fleet,
             role: watch::Sender::new(Role::Leading),
             lapsed: AtomicBool::new(false),
+            expected_agents: AtomicUsize::new(0),
             events: Mutex::default(),
         });
         let (push, enroll) =
@@ -585,6 +591,53 @@ async fn a_client_that_blocks_writes_is_evicted() {
     let _blocking = stalled(&controller, controller.enroll, 1, Stall::BlockingWrites).await.unwrap();
     let token = Zeroizing::new("token".to_owned());
     client::enroll(&controller.enroll.to_string(), &controller.ca_bundle(), token).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_expected_agents_can_be_in_their_handshake_at_once_and_then_occupy_that_room() {
+    const AGENTS: usize = 8;
+    let limits = Limits { unauthenticated: 1, handshake: Duration::from_secs(3600), ..Limits::default() };
+    let controller = Controller::start_with(&[], limits).await;
+    controller.publish("a", "1");
+    controller.handler.expected_agents.store(AGENTS, Ordering::SeqCst);
+    let mut accepted = Vec::new();
+    for _ in 0..AGENTS {
+        accepted.push(tokio::net::TcpStream::connect(controller.push).await.unwrap());
+    }
+
+    // Once the newest is served, the listener has accepted all others.
+    let mut links = Vec::new();
+    for (number, tcp) in accepted.into_iter().enumerate().rev() {
+        let mut tcp = Some(tcp);
+        let dial = move || std::future::ready(Ok(tcp.take().unwrap()));
+        let credentials = controller.good(&format!("uid-{number}"));
+        links.push(client::connect_with("controller", &credentials, LIMIT, dial).await.unwrap());
+    }
+
+    let mut first = stalled(&controller, controller.push, 1, Stall::Silent).await.unwrap();
+    let _second = stalled(&controller, controller.push, 1, Stall::Silent).await.unwrap();
+    let _ = within("eviction", first.read_to_end(&mut Vec::new())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_handshake_has_room_for_the_longest_identity_but_not_for_large_messages() {
+    let limits = Limits { handshake: Duration::from_secs(3600), ..Limits::default() };
+    let controller = Controller::start_with(&[], limits).await;
+    let name = "n".repeat(253);
+    let fleet = FleetId::new(&name[..63], &format!("{name}_{}", &name[..46]));
+    let longest = AgentIdentity::new(fleet, &name, &name).unwrap().of_workload(format!("Deployment/{name}"));
+    let credentials = controller.credentials(&controller.ca.load(), &longest, SystemTime::now());
+    let opened = within("connect", client::connect(&controller.push.to_string(), &credentials)).await;
+    assert!(matches!(opened, Ok(_) | Err(client::ClientError::Refused(_))), "{opened:?}");
+
+    for port in [controller.enroll, controller.push] {
+        // The first record of 16,000 bytes, of a ClientHello of 60,000.
+        let mut record = vec![22, 3, 1, 0x3e, 0x80, 1, 0, 0xea, 0x60];
+        record.resize(5 + 16_000, 0);
+        let mut tcp = tokio::net::TcpStream::connect(port).await.unwrap();
+        let _ = tcp.write_all(&record).await;
+        let _ = within("the connection is closed", tcp.read_to_end(&mut Vec::new())).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

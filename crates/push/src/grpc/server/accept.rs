@@ -11,7 +11,8 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 use rustls::CertificateError;
 use rustls_pki_types::CertificateDer;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, Join, ReadBuf, Take};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -32,7 +33,8 @@ pub struct Limits {
     pub connections: usize,
     /// The same limit per source IP address.
     pub per_source: usize,
-    /// Maximum concurrent connections without an agent's certificate. A further one evicts one of them.
+    /// Maximum concurrent connections without an agent's certificate, in addition to one for each expected agent that
+    /// is not connected. A further one evicts one of them.
     pub unauthenticated: usize,
     /// Timeout for the TLS handshake.
     pub handshake: Duration,
@@ -82,6 +84,12 @@ pub struct Peer {
 /// A busy connection checks for an abort after this many reads and writes.
 const ABORT_CHECK_INTERVAL: u32 = 16;
 
+/// Maximum bytes that a client may send during the handshake, which bounds its buffer. An agent needs about 2 KiB.
+const HANDSHAKE_BYTES: u64 = 8 * 1024;
+
+/// A TCP connection that reads only a limited number of bytes.
+type LimitedTcp = Join<Take<OwnedReadHalf>, OwnedWriteHalf>;
+
 /// The limit that a connection counts against until it is dropped.
 enum Permit {
     Unauthenticated { _slot: Slot },
@@ -90,7 +98,7 @@ enum Permit {
 
 /// An established TLS connection.
 pub struct Connection {
-    io: TlsStream<TcpStream>,
+    io: TlsStream<LimitedTcp>,
     peer: Peer,
     polls: u32,
     _permit: Permit,
@@ -231,6 +239,7 @@ pub(super) async fn accept(
     listener: TcpListener,
     tls: TlsSlot,
     limits: Limits,
+    expected_agents: impl Fn() -> usize,
     ready: mpsc::Sender<io::Result<Connection>>,
 ) {
     let mut pool = Pool::new(limits.unauthenticated);
@@ -253,6 +262,12 @@ pub(super) async fn accept(
                 continue;
             }
         };
+
+        // After a failover, all agents are in their handshake at once, and must not evict each other.
+        let connected = acceptor.limits.connections - acceptor.permits.available_permits();
+        let absent = expected_agents().min(acceptor.limits.connections).saturating_sub(connected);
+        pool.resize(acceptor.limits.unauthenticated + absent);
+
         let slot = pool.admit(address.ip()).await;
         let acceptor = Arc::clone(&acceptor);
         let ready = ready.clone();
@@ -291,12 +306,17 @@ impl Acceptor {
         Some(Connection { io, peer, polls: 0, _permit: permit })
     }
 
-    async fn handshake(&self, tcp: TcpStream, address: SocketAddr, entry: &Entry) -> Option<TlsStream<TcpStream>> {
+    async fn handshake(&self, tcp: TcpStream, address: SocketAddr, entry: &Entry) -> Option<TlsStream<LimitedTcp>> {
         let handshake = async {
             tcp.set_nodelay(true)?;
-            let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), tcp).await?;
+            let (reader, writer) = tcp.into_split();
+            let limited = tokio::io::join(reader.take(HANDSHAKE_BYTES), writer);
+
+            let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), limited).await?;
             entry.set_stage(Stage::Tls);
-            hello.into_stream(self.tls.load_full()).await
+            let mut io = hello.into_stream(self.tls.load_full()).await?;
+            io.get_mut().0.reader_mut().set_limit(u64::MAX);
+            io::Result::Ok(io)
         };
         match tokio::time::timeout(self.limits.handshake, handshake).await {
             Ok(Ok(io)) => return Some(io),

@@ -35,6 +35,11 @@ pub trait SessionHandler: Send + Sync + 'static {
         true
     }
 
+    /// Returns the number of agents that are connected or known to run. Called for each new connection.
+    fn expected_agents(&self) -> usize {
+        0
+    }
+
     /// Returns a receiver for the controller's role.
     fn role(&self) -> watch::Receiver<Role>;
 

@@ -78,7 +78,7 @@ pub async fn serve<H: SessionHandler>(
         }
     };
     tokio::select! {
-        () = accept(listener, tls, limits, ready) => Ok(()),
+        () = accept(listener, tls, limits, || shared.handler.expected_agents(), ready) => Ok(()),
         () = spawn => Ok(()),
         () = shutdown => Ok(()),
         Err(error) = shared.read_delay.measure() => Err(ServeError::ReadDelay(error)),

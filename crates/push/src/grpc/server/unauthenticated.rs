@@ -65,12 +65,24 @@ impl Table {
 pub struct Pool {
     table: Arc<Mutex<Table>>,
     permits: Arc<Semaphore>,
+    capacity: usize,
 }
 
 impl Pool {
     /// Creates a pool for `capacity` connections, at least one.
     pub fn new(capacity: usize) -> Pool {
-        Pool { table: Arc::default(), permits: Arc::new(Semaphore::new(capacity.max(1))) }
+        let capacity = capacity.max(1);
+        Pool { table: Arc::default(), permits: Arc::new(Semaphore::new(capacity)), capacity }
+    }
+
+    /// Changes the capacity, to at least one. This evicts nothing: only free places are removed.
+    pub(super) fn resize(&mut self, capacity: usize) {
+        if capacity > self.capacity {
+            self.permits.add_permits(capacity - self.capacity);
+            self.capacity = capacity;
+        } else {
+            self.capacity -= self.permits.forget_permits(self.capacity - capacity.max(1));
+        }
     }
 
     /// Admits a connection. If the pool is full, evicts another and waits until its [`Slot`] is dropped, so the
