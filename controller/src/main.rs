@@ -4,6 +4,10 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-fn main() -> ExitCode {
-    controller::run(&controller::args::Args::parse())
+fn main() -> ! {
+    let code = controller::run(&controller::args::Args::parse());
+
+    // AWS-LC aborts the process if another thread starts a TLS handshake after its destructor has run. This is
+    // _exit(2), which runs no destructors.
+    signal_hook::low_level::exit(i32::from(code != ExitCode::SUCCESS))
 }

@@ -483,3 +483,20 @@ async fn an_edit_takes_no_host_while_no_controller_runs() {
     let config = config().await;
     assert!(config.contains("Ingress/shop/i/shop.test") && !config.contains("Ingress/blog/i/shop.test"), "{config}");
 }
+
+/// AWS-LC has such a destructor. It aborts the process if another thread then starts its first TLS handshake.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_controller_exits_without_running_the_destructors_of_c_libraries() {
+    const SOURCE: &str = "void abort(void); __attribute__((destructor)) static void on_exit_abort(void) { abort(); }";
+    let fixture = Fixture::start().await;
+    let source = fixture.directory.path().join("destructor.c");
+    let library = source.with_extension("so");
+    fs::write(&source, SOURCE).unwrap();
+    let mut cc = Command::new("cc");
+    assert!(cc.args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status().unwrap().success());
+
+    // This flag needs a cluster as the source, so the controller exits by itself.
+    let mut command = fixture.command("first");
+    let output = command.arg("--tenant-listen=127.0.0.1:0").env("LD_PRELOAD", library).output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+}
