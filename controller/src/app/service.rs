@@ -11,6 +11,7 @@ use pki::Ca;
 use push::grpc::{accept, enroll, server};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::{TcpListener, UnixListener};
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::metrics::{self, TaskMetrics};
@@ -39,6 +40,8 @@ pub(crate) struct Service {
     pub(crate) worker: WorkerHandle,
     pub(crate) claims: Option<Arc<ClaimStore>>,
     pub(crate) tasks: Tasks,
+    /// Runs only the push server and its sessions.
+    pub(crate) push_runtime: Handle,
     saved_counts: SavedCounts,
     socket: UnixListener,
     probes: Option<TcpListener>,
@@ -56,6 +59,7 @@ impl Service {
         epoch: u64,
         acme: Option<&Acme>,
         tasks: &Tasks,
+        push_runtime: &Handle,
     ) -> anyhow::Result<Service> {
         let settings = args.settings();
         let mut registry = Registry::default();
@@ -120,6 +124,7 @@ impl Service {
             worker: handle,
             claims,
             tasks: tasks.clone(),
+            push_runtime: push_runtime.clone(),
             saved_counts,
             socket,
             probes,
@@ -147,6 +152,7 @@ impl Service {
             worker,
             claims: _,
             tasks,
+            push_runtime,
             saved_counts,
             socket,
             probes,
@@ -186,8 +192,18 @@ impl Service {
             stop.clone().cancelled_owned(),
         );
         let sessions = Arc::new(Sessions::new(publisher.clone(), lead, membership, metrics.sent));
-        let push =
-            server::serve(push_listener, Arc::clone(&push_tls), limits, sessions, stop.clone().cancelled_owned());
+
+        let push_listener = push_listener.into_std()?;
+        let tls = Arc::clone(&push_tls);
+        let push = async move {
+            // A socket belongs to the runtime in which it is registered.
+            let listener = TcpListener::from_std(push_listener)?;
+            anyhow::Ok(server::serve(listener, tls, limits, sessions, std::future::pending()).await?)
+        };
+        // On a thread of its own, accepting a connection does not wait behind the sessions.
+        let supervisor = tasks.clone();
+        tasks.spawn_thread("push server", move || push_runtime.block_on(supervisor.supervise("push server", push)))?;
+
         let status_file = args.supervised.then(|| args.state.join("status").join("objects.json"));
         let statuses =
             status_writer::state_files::run(publisher.status(), status_file, saved_counts, metrics.state_failures);
@@ -196,7 +212,6 @@ impl Service {
         let servers = async {
             tokio::join!(
                 tasks.supervise("enrollment server", enrollment),
-                tasks.supervise("push server", push),
                 tasks.supervise("admin server", admin::serve(socket, api)),
                 tasks.supervise("health check", publisher.report.check_health_periodically()),
                 tasks.supervise("state files", statuses),

@@ -1,5 +1,6 @@
 //! Loads the CA, joins the leader election and starts the background tasks.
 
+use std::mem::ManuallyDrop;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use futures_util::future::Either;
 use pki::{Ca, ca_dir};
 use push::server_session::Role;
 use tokio::net::TcpListener;
+use tokio::runtime::{Handle, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -39,15 +41,23 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
-        .build()
-        .context("failed to start the async runtime")?;
-    let result = runtime.block_on(serve(args));
+    let runtime = new_runtime("control")?;
+    // In one queue with thousands of sessions, watches, probes and the webhook would wait for seconds. This runtime
+    // serves until the process exits.
+    let push_runtime = ManuallyDrop::new(new_runtime("push")?);
+    let result = runtime.block_on(serve(args, push_runtime.handle()));
     // A pending read of standard input cannot be cancelled.
     runtime.shutdown_background();
     result
+}
+
+fn new_runtime(name: &str) -> anyhow::Result<Runtime> {
+    tokio::runtime::Builder::new_multi_thread()
+        .thread_name(name)
+        .enable_all()
+        .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
+        .build()
+        .context("failed to start the async runtime")
 }
 
 fn advertised(replica: &ReplicaArgs) -> anyhow::Result<String> {
@@ -76,7 +86,7 @@ async fn load_ca(args: &Args) -> anyhow::Result<(Arc<ArcSwap<Ca>>, Option<CaSync
     Ok((Arc::new(ArcSwap::from_pointee(ca.with_lifetime(lifetimes.certificate))), None))
 }
 
-async fn serve(args: &Args) -> anyhow::Result<()> {
+async fn serve(args: &Args, push_runtime: &Handle) -> anyhow::Result<()> {
     let replica = &args.replica;
     let mut terminate = signal(SignalKind::terminate()).context("failed to install a signal handler")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("failed to install a signal handler")?;
@@ -91,7 +101,7 @@ async fn serve(args: &Args) -> anyhow::Result<()> {
     let enroll = bind(replica.listen, replica.enroll_port)?;
     let push = bind(replica.listen, replica.push_port)?;
     let tasks = &Tasks::default();
-    let service = Service::start(args, &identity, epoch, acme.as_ref(), tasks).await?;
+    let service = Service::start(args, &identity, epoch, acme.as_ref(), tasks, push_runtime).await?;
     tracing::info!(identity, enroll = %enroll.local_addr()?, push = %push.local_addr()?, "controller started");
 
     let stop = async move {
@@ -262,8 +272,8 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     let readiness = step_down_unless_publishing(state.subscribe(), service.publisher.status(), Arc::clone(&step_down));
     service.tasks.spawn("readiness monitor", readiness);
     let term = Arc::new(Term::none());
-    let serving = tokio::runtime::Handle::current();
-    let signals = Signals { reported: reports, step_down, release: release.clone(), serving };
+    let runtimes = vec![Handle::current(), service.push_runtime.clone()];
+    let signals = Signals { reported: reports, step_down, release: release.clone(), runtimes };
     let tasks = service.tasks.clone();
     let election_ended = spawn_election(args, settings, Arc::clone(&term), state, signals, &tasks).await?;
     let report = Arc::clone(&service.publisher.report);

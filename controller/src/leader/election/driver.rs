@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use futures_util::future::join_all;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -27,8 +28,8 @@ pub struct Signals {
     pub step_down: Arc<Notify>,
     /// Ends the election.
     pub release: CancellationToken,
-    /// The runtime that serves agents. The Lease is neither renewed nor acquired while it hangs.
-    pub serving: Handle,
+    /// The controller's other runtimes. The Lease is neither renewed nor acquired while one of them hangs.
+    pub runtimes: Vec<Handle>,
 }
 
 /// Runs the election until [`Signals::release`] is canceled and the Lease is released.
@@ -38,7 +39,7 @@ pub async fn run(
     mut prober: Prober,
     term: Arc<Term>,
     state: watch::Sender<ElectionState>,
-    Signals { mut reported, step_down, release, serving }: Signals,
+    Signals { mut reported, step_down, release, runtimes }: Signals,
 ) {
     let moment = || Moment {
         ms: term.now_ms(),
@@ -48,7 +49,7 @@ pub async fn run(
             .and_then(|since| i64::try_from(since.as_micros()).ok())
             .unwrap_or_default(),
     };
-    let mut liveness = LivenessCheck::new(serving);
+    let mut liveness: Vec<_> = runtimes.into_iter().map(LivenessCheck::new).collect();
     let mut idle: Option<Lease> = Some(lease);
     let mut in_flight: Option<Pending> = None;
     let mut releasing = false;
@@ -69,7 +70,7 @@ pub async fn run(
                 }
                 Effect::Released => return,
                 Effect::Read => {
-                    let alive = liveness.check();
+                    let alive = join_all(liveness.iter_mut().map(LivenessCheck::check));
                     in_flight = idle.take().map(|mut lease| -> Pending {
                         Box::pin(async move {
                             alive.await;
@@ -79,7 +80,7 @@ pub async fn run(
                     });
                 }
                 Effect::Write { record, over } => {
-                    let alive = liveness.check();
+                    let alive = join_all(liveness.iter_mut().map(LivenessCheck::check));
                     in_flight = idle.take().map(|mut lease| -> Pending {
                         Box::pin(async move {
                             alive.await;
