@@ -69,6 +69,11 @@ pub struct FleetReport {
 }
 
 impl FleetReport {
+    /// Returns whether any resource is quarantined, or not live on an agent.
+    pub(super) fn has_failed_resources(&self) -> bool {
+        !self.quarantined.is_empty() || self.agents.values().any(|agent| !agent.not_live.is_empty())
+    }
+
     pub(super) fn is_quarantined(&self, id: &ResourceId) -> bool {
         // Avoids formatting the name in the common case.
         !self.quarantined.is_empty() && self.quarantined.contains_key(&id.to_string())
@@ -85,6 +90,12 @@ impl ProxyReport {
     /// Returns the fleets by name.
     pub fn fleets(&self) -> &BTreeMap<FleetName, FleetReport> {
         &self.fleets
+    }
+
+    /// Returns the number of connected agents that have acknowledged a configuration on their stream.
+    pub(crate) fn acknowledging_agents(&self) -> usize {
+        let counts = self.fleets.values().flat_map(|fleet| &fleet.applied_counts);
+        counts.filter(|(applied, _)| applied.is_some()).map(|(_, count)| count).sum()
     }
 
     /// Returns whether any agent is connected.

@@ -71,11 +71,13 @@ impl Report {
             return events;
         }
         let warning = |reason: &str, message| Event { kind: EventType::Warning, reason: reason.to_owned(), message };
+        // Usually no fleet remains, which saves a scan of all agents for each resource.
+        let names = draft.resources.iter().map(|(name, _)| name);
+        let mut failing: BTreeMap<_, _> = names.filter_map(|name| self.proxies.fleets.get_key_value(name)).collect();
+        failing.retain(|_, fleet| fleet.has_failed_resources());
+
         for (fleet, id) in &draft.resources {
-            let Some(fleet) = self.proxies.fleets.get(fleet) else { continue };
-            if fleet.quarantined.is_empty() && fleet.agents.values().all(|agent| agent.not_live.is_empty()) {
-                continue;
-            }
+            let Some(fleet) = failing.get(fleet) else { continue };
             let resource = id.to_string();
             if fleet.quarantined.contains_key(&resource) {
                 let whose = fleet.crashed_on.get(&resource).map(|agent| format!(" ({agent})")).unwrap_or_default();

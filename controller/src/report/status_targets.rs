@@ -184,8 +184,13 @@ impl Report {
         self.status_targets.edit_silently().dirty.clear();
     }
 
-    /// Removes and returns a dirty object of a queue. It may have been deleted.
+    /// Removes and returns an object that was marked as dirty by itself. It may have been deleted.
     pub(crate) fn pop_dirty(&mut self, queue: WriteQueue) -> Option<ObjectId> {
+        self.status_targets.edit_silently().dirty.get_mut(&queue)?.objects.pop_first()
+    }
+
+    /// Returns the next object of the kinds that were marked as dirty, and advances past it.
+    pub(crate) fn next_of_dirty_kinds(&mut self, queue: WriteQueue) -> Option<ObjectId> {
         let targets = self.status_targets.edit_silently();
         let dirty = targets.dirty.get_mut(&queue)?;
         while let Some((kind, after)) = dirty.kinds.pop_first() {
@@ -195,6 +200,6 @@ impl Report {
                 return Some(object.clone());
             }
         }
-        dirty.objects.pop_first()
+        None
     }
 }

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::pending;
+use std::iter::from_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,10 +10,12 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use k8s_openapi::jiff::Timestamp;
 use tokio::task::JoinSet;
+use translate::ObjectKind;
 
 use super::Writer;
 use super::adaptive_rate::AdaptiveRate;
 use super::api::{self, WriteError};
+use super::check_budget::CheckBudget;
 use super::event::EventId;
 use super::plan::{Plan, Snapshot, Write};
 use super::queue::{Action, Key, Limits, Part, Queue, SECOND};
@@ -43,6 +46,10 @@ pub(super) struct Driver<'a> {
     rate: Option<AdaptiveRate>,
     /// This queue's share of the depth gauge.
     depth: i64,
+    budget: CheckBudget,
+    /// How many unchanged objects the next step takes from dirty kinds, and how many from timers. One limit for both
+    /// keeps either from using up the budget.
+    unchanged_limit: usize,
 }
 
 impl<'a> Driver<'a> {
@@ -52,7 +59,17 @@ impl<'a> Driver<'a> {
         let queue = Queue::new(limits);
         let plan = Plan::default();
         let requests = JoinSet::new();
-        Driver { writer, connections, queue, plan, requests, rate: None, depth: 0 }
+        Driver {
+            writer,
+            connections,
+            queue,
+            plan,
+            requests,
+            rate: None,
+            depth: 0,
+            budget: CheckBudget::default(),
+            unchanged_limit: CHUNK,
+        }
     }
 
     /// Writes the status of ProxyFleets.
@@ -130,26 +147,43 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Checks some dirty objects, and returns whether there may be more.
+    /// Checks some objects that have changed, and some of the kinds that are dirty as a whole. Returns whether more are
+    /// ready.
     fn check_dirty(&mut self, queue: WriteQueue) -> bool {
-        let pop = |report: &mut Report| std::iter::from_fn(|| report.pop_dirty(queue)).take(CHUNK).collect();
-        let touched: Vec<_> = self.writer.report.update(pop);
         let part = if queue == WriteQueue::Events { Part::Events } else { Part::Status };
-        for object in &touched {
-            let key = (object.clone(), part);
-            self.queue.touched(&key);
-            self.check(&key);
+        let key = |object| (object, part);
+        let (changed, unchanged) = self.writer.report.update(|report| {
+            let changed: Vec<_> = from_fn(|| report.pop_dirty(queue)).take(CHUNK).map(key).collect();
+            let unchanged = from_fn(|| report.next_of_dirty_kinds(queue)).take(self.unchanged_limit);
+            (changed, unchanged.map(key).collect::<Vec<_>>())
+        });
+
+        for key in changed.iter().chain(&unchanged) {
+            self.queue.touched(key);
+            self.check(key);
         }
-        touched.len() == CHUNK
+        self.spend_budget(&unchanged);
+        changed.len() == CHUNK || unchanged.len() == CHUNK
+    }
+
+    fn spend_budget(&mut self, checked: &[Key]) {
+        let report = &self.writer.report;
+        // The status of an Ingress is its address, which does not depend on the agents.
+        let costly =
+            checked.iter().filter(|(object, part)| (object.kind(), *part) != (ObjectKind::Ingress, Part::Status));
+        let visits = report.read(|report| costly.map(|(object, _)| report.agents_needed_by(object)).sum());
+        self.budget.spend(visits, report.now_us());
     }
 
     /// Sends due writes, then waits for a response, a timer, the next tick or `wake`, unless more work is ready.
     async fn step(&mut self, has_more: bool, wake: impl Future<Output = ()>) {
         let report = &self.writer.report;
-        let due: Vec<_> = std::iter::from_fn(|| self.queue.due(report.now_us())).take(CHUNK).collect();
+        let due: Vec<_> = from_fn(|| self.queue.due(report.now_us())).take(self.unchanged_limit).collect();
         for key in due.iter() {
             self.check(key);
         }
+        self.spend_budget(&due);
+
         for _ in 0..CHUNK {
             let may_send = self.requests.len() < MAX_IN_FLIGHT && self.writer.term.holds();
             let Some(key) = may_send.then(|| self.queue.pop_ready(report.now_us())).flatten() else { break };
@@ -169,6 +203,7 @@ impl<'a> Driver<'a> {
             () = tokio::time::sleep(pause) => {}
             () = wake => {}
         }
+        self.unchanged_limit = if self.budget.is_exhausted(report.now_us()) { 0 } else { CHUNK };
     }
 
     /// Locks the report for one key at a time.

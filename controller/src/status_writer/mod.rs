@@ -4,6 +4,7 @@
 
 mod adaptive_rate;
 mod api;
+mod check_budget;
 mod driver;
 mod event;
 mod gateway_patch;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use push::server_session::Role;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 use driver::Driver;
 pub(crate) use metrics::StatusMetrics;
@@ -30,8 +32,11 @@ use crate::report::{Report, SharedReport};
 use crate::source::api_server::Connections;
 use crate::source::cluster::FIELD_MANAGER;
 
-/// How long a new leader waits for agents to reconnect. Until then the previous leader's status is more accurate.
-const RECONNECT_GRACE: Duration = Duration::from_secs(3);
+/// How long a new leader waits for agents to reconnect, at least and at most. Until then the previous leader's status
+/// is more accurate.
+const RECONNECT_GRACE: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(30));
+/// Agents count as still reconnecting if another one has done so within this time.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// ProxyFleets have their own queue, so that reporting a stuck proxy does not wait behind thousands of Ingresses.
 const FLEETS: Limits = Limits {
     all: Rate { burst: 20, every_us: SECOND / 20 },
@@ -93,7 +98,7 @@ impl Writer {
 
     /// Starts with empty state, because another leader may have written in the meantime.
     async fn lead(&self) {
-        tokio::time::sleep(RECONNECT_GRACE).await;
+        wait_for_reconnects(|| self.report.read(|report| report.proxies().acknowledging_agents())).await;
         let rate = u64::from(self.rate.get());
         let objects = Limits { all: Rate::per_second(rate), each: EACH, longest_retry_us: 60 * SECOND };
         tokio::select! {
@@ -101,6 +106,21 @@ impl Writer {
             never = Driver::new(self, PARENTS).parents() => match never {},
             never = Driver::new(self, objects).routes(rate) => match never {},
             never = Driver::new(self, objects).events() => match never {},
+        }
+    }
+}
+
+/// Waits until the number of `agents` stops growing, within [`RECONNECT_GRACE`].
+async fn wait_for_reconnects(agents: impl Fn() -> usize) {
+    let (shortest, longest) = RECONNECT_GRACE;
+    let began = Instant::now();
+    sleep(shortest.saturating_sub(RECONNECT_INTERVAL)).await;
+
+    while began.elapsed() < longest {
+        let before = agents();
+        sleep(RECONNECT_INTERVAL).await;
+        if agents() <= before {
+            return;
         }
     }
 }

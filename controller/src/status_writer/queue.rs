@@ -193,9 +193,11 @@ impl Queue {
         let mut woken = 0;
         for (key, entry) in self.entries.iter_mut().filter(|(_, it)| it.awaited_since.is_some()) {
             if let (Slot::Timer(at), None) = (entry.slot, entry.stale_since) {
+                // An overdue key keeps its turn.
+                let due = at.min(now);
                 self.timers.remove(&(at, key.clone()));
-                self.timers.insert((now, key.clone()));
-                entry.slot = Slot::Timer(now);
+                self.timers.insert((due, key.clone()));
+                entry.slot = Slot::Timer(due);
                 woken += 1;
             }
         }
@@ -313,6 +315,18 @@ mod tests {
                 queue.schedule(&new, &WRITE, 0);
                 assert!((0..2 * namespaces).any(|_| queue.pop_ready(0).unwrap() == new), "{namespaces} namespaces");
             }
+        }
+    }
+
+    #[test]
+    fn waiting_keys_take_turns_even_if_all_are_woken_before_each_check() {
+        let mut queue = Queue::new(LIMITS);
+        (0..3).for_each(|name| queue.schedule(&key("a", name), &Action::<()>::Later, 0));
+        for now in 1..=6 {
+            queue.wake_waiting(now);
+            let checked = queue.due(now).unwrap();
+            assert_eq!(checked, key("a", u32::try_from(now - 1).unwrap() % 3));
+            queue.schedule(&checked, &Action::<()>::Later, now);
         }
     }
 

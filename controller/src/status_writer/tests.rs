@@ -285,3 +285,10 @@ async fn an_unchanged_fleet_is_confirmed_once_a_minute_even_if_the_crd_prunes_th
         assert_eq!(writes(report, "lastConfirmedTime"), [1_000, 1_001, 1_060, 1_120, 1_180, 0]);
     });
 }
+
+#[tokio::test]
+async fn a_new_leader_writes_nothing_until_agents_stop_arriving() {
+    let counts = std::cell::RefCell::new([0, 100, 100, 200, 200, 200].into_iter());
+    wait_for_reconnects(|| counts.borrow_mut().next().expect("the wait ends when the count is unchanged")).await;
+    assert_eq!(counts.borrow().len(), 0);
+}
