@@ -16,6 +16,9 @@ use super::controller::{ENROLL, PUSH, advertised_ip};
 use crate::swarm::agent::{StreamControl, SwarmAgent};
 use crate::swarm::progress::Progress;
 
+/// The agents that start at once. One thread cannot enroll thousands within their timeout.
+const ENROLLING: usize = 200;
+
 /// In-process agents, stopped on drop.
 pub struct AgentGroup {
     progress: Arc<Progress>,
@@ -51,7 +54,9 @@ impl StreamControl for Linked {
 impl AgentGroup {
     /// Starts one agent per join token file.
     pub fn start(runtime: &Handle, controllers: u8, ca_file: &Path, tokens: &[PathBuf]) -> Result<AgentGroup> {
-        AgentGroup::spawn(runtime, controllers, ca_file, tokens, SwarmAgent::new)
+        AgentGroup::spawn(runtime, controllers, ca_file, tokens, |number, progress| {
+            Ok(SwarmAgent::new(number, progress))
+        })
     }
 
     /// Like [`AgentGroup::start`], but waits until all agents are current with `sets` member sets. Only one downloads
@@ -76,7 +81,8 @@ impl AgentGroup {
         drop(group);
         let mut first = first.blocking_lock();
         current(AgentGroup::spawn(runtime, controllers, ca_file, tokens, |number, progress| {
-            first.copy(number, progress, number < decoding_agents)
+            testkit::until(limit, "earlier agents are connected", || Ok(progress.served(1) + ENROLLING > number))?;
+            Ok(first.copy(number, progress, number < decoding_agents))
         })?)
     }
 
@@ -85,7 +91,7 @@ impl AgentGroup {
         controllers: u8,
         ca_file: &Path,
         tokens: &[PathBuf],
-        mut create: impl FnMut(usize, Arc<Progress>) -> SwarmAgent,
+        mut create: impl FnMut(usize, Arc<Progress>) -> Result<SwarmAgent>,
     ) -> Result<AgentGroup> {
         let progress: Arc<Progress> = Arc::default();
         let (mut agents, mut tasks) = (Vec::new(), Vec::new());
@@ -100,7 +106,7 @@ impl AgentGroup {
                 token: token.clone(),
             });
             let (hand_over, mut opened) = mpsc::channel(1);
-            let agent = Arc::new(Mutex::new(create(number, Arc::clone(&progress))));
+            let agent = Arc::new(Mutex::new(create(number, Arc::clone(&progress))?));
             let mut member = Arc::clone(&agent).try_lock_owned()?;
             agents.push(agent);
             tasks.push(runtime.spawn(async move {

@@ -155,6 +155,12 @@ impl Workload {
         self.patch(&path, &json!({ "endpoints": endpoints })).await
     }
 
+    /// Writes a route's EndpointSlice like [`Workload::move_endpoint`], but changes only an annotation.
+    pub async fn annotate_slice(&self, number: u64, serial: u64) -> Result<()> {
+        let path = format!("/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices/app-{number}-1");
+        self.patch(&path, &json!({ "metadata": { "annotations": { "serial": serial.to_string() } } })).await
+    }
+
     /// Changes a path of a route to encode `serial`.
     pub async fn change_path(&self, number: u64, serial: u64) -> Result<()> {
         let name = format!("app-{number}");

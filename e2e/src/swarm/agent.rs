@@ -156,6 +156,17 @@ pub(crate) trait StreamControl {
     }
 }
 
+/// Returns whether the controller or the session acts on the member root in response to this input.
+fn compares_member_root(input: &Input) -> bool {
+    match input {
+        Input::Connected(_) => true,
+        Input::Received(ControllerMessage { message: Some(ToAgent::Heartbeat(heartbeat)), .. }) => {
+            !heartbeat.member_root.is_empty()
+        }
+        _ => false,
+    }
+}
+
 struct NoControl;
 
 impl StreamControl for NoControl {}
@@ -188,7 +199,7 @@ impl SwarmAgent {
 
     /// Returns the roots of the configuration and of the member sets, computed from what the agent holds.
     pub(crate) fn roots(&self) -> Option<(Digest, Digest)> {
-        Some((self.volume.applied?.1, self.volume.members.current_root()))
+        Some((self.volume.applied?.1, self.volume.members.root()))
     }
 
     /// Runs until the stream closes or is replaced.
@@ -223,6 +234,7 @@ impl SwarmAgent {
         let mut timer = std::pin::pin!(tokio::time::sleep_until(begun));
         loop {
             while let Some(input) = inputs.pop().or_else(|| self.members_applied()) {
+                self.volume.members.hides_root = cached_lane.is_some() && !compares_member_root(&input);
                 for effect in session.step(now(), input, &self.volume) {
                     match effect {
                         Effect::Send(message) => {
@@ -296,7 +308,7 @@ impl SwarmAgent {
 
     fn members_applied(&mut self) -> Option<Input> {
         let seq = self.member_seq.take()?;
-        self.member_root = self.volume.members.current_root();
+        self.member_root = self.volume.members.root();
         Some(Input::MembersApplied { seq, root: self.member_root })
     }
 

@@ -125,11 +125,27 @@ pub(super) struct SwarmMembers {
     checksum: u64,
     /// The same for each bucket, or empty before the first set.
     bucket_checksums: Vec<u64>,
+    /// Makes the session see a root of zeros. Agents that are catching up are each in another state, and hashing those
+    /// for replies in which the controller ignores the root would saturate the thread.
+    pub(super) hides_root: bool,
 }
 
 impl SwarmMembers {
     pub(super) fn len(&self) -> usize {
         self.len
+    }
+
+    pub(super) fn root(&self) -> Digest {
+        let mut cache = CACHE.lock();
+        if let Some(root) = cache.roots.get(&self.checksum) {
+            return *root;
+        }
+        if cache.roots.len() >= CACHED {
+            cache.roots.clear();
+        }
+        let root = root_of(&cache.bucket_digests(self));
+        cache.roots.insert(self.checksum, root);
+        root
     }
 
     fn get(&self, slot: usize) -> Option<&Arc<SharedSet>> {
@@ -180,16 +196,7 @@ impl SwarmMembers {
 
 impl Digests<Arc<str>> for SwarmMembers {
     fn current_root(&self) -> Digest {
-        let mut cache = CACHE.lock();
-        if let Some(root) = cache.roots.get(&self.checksum) {
-            return *root;
-        }
-        if cache.roots.len() >= CACHED {
-            cache.roots.clear();
-        }
-        let root = root_of(&cache.bucket_digests(self));
-        cache.roots.insert(self.checksum, root);
-        root
+        if self.hides_root { Digest([0; 32]) } else { self.root() }
     }
 
     fn current_buckets(&self) -> Vec<Digest> {

@@ -45,6 +45,12 @@ pub fn total_cpu(pid: u32) -> Result<Duration> {
     Ok(Duration::from_millis(ticks * 10))
 }
 
+/// Returns the idle time of all CPUs since the machine started.
+pub fn idle() -> Result<Duration> {
+    let text = fs::read_to_string("/proc/uptime")?;
+    Ok(Duration::from_secs_f64(text.split_whitespace().nth(1).context("no idle time")?.parse()?))
+}
+
 /// The memory of a process, in KiB.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Memory {

@@ -13,7 +13,7 @@ use e2e::replicas::environment::Environment;
 use e2e::replicas::proxy::Proxy;
 use e2e::replicas::workload::{self, Workload, concurrently};
 use e2e::replicas::{CONTROLLERS, HTTP};
-use e2e::swarm::progress::{Lags, Progress};
+use e2e::swarm::progress::Lags;
 use e2e::swarm::usage::{self, Cpu};
 use e2e::traffic::{Plan, Target, Traffic};
 use parking_lot::Mutex;
@@ -43,7 +43,8 @@ pub(super) const FLEET: &str = "
 #[derive(Args)]
 #[command(after_help = "\
 Runs a real API server, three controllers with the chart's election settings, simulated agents, and one real proxy under
-traffic. The leader is killed once without churn, which is the floor, and once with it.
+traffic. The leader is killed without churn, which is the floor, then during API writes that change no endpoint, and
+then during churn.
 Lag is the time from the start of an API write to an agent's acknowledgement, with one sample per change and agent.
 
 To keep the setup short, Ingresses share Services, and the agents start with a copy of the first agent's configuration, like
@@ -128,16 +129,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     runtime.block_on(workload.add_ingresses(services..routes))?;
     report(&format!("created {services} Services and {routes} Ingresses"));
 
-    let controllers = Controllers::start(environment)?;
+    let swarm = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .thread_name("swarm")
+        .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
+        .enable_all()
+        .build()?;
+    let agents_thread = swarm.block_on(swarm.spawn(async { rustix::thread::gettid() }))?;
+    let controllers = Controllers::start(environment, agents_thread.as_raw_pid().cast_unsigned())?;
     let _echo = environment.start_echo("still", STILL)?;
     let proxy = environment.start_proxy(CONTROLLERS)?;
     let responds = || Ok(runtime.block_on(get(HTTP, workload::STILL, "/")).is_ok_and(|reply| reply.status == 200));
     until(LIMIT, "the proxy responds", responds).with_context(|| proxy.logs())?;
-    let swarm = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .max_io_events_per_tick(push::grpc::IO_EVENTS_PER_TICK)
-        .enable_all()
-        .build()?;
 
     let mut fixture = Fixture { environment, controllers, workload, proxy, swarm, routes, services, next_serial: 1 };
     for case in cases {
@@ -151,7 +154,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 impl Fixture<'_> {
     fn measure(&mut self, options: &Options, Case { agents, cores }: Case) -> Result<()> {
-        self.controllers.restore(None)?;
+        self.controllers.expect_agents(agents)?;
         let Environment { tokens, ca_file, .. } = self.environment;
         let sets = usize::try_from(self.services)? + 1;
         let (swarm, decoding) = (self.swarm.handle(), options.decoding_agents);
@@ -159,14 +162,14 @@ impl Fixture<'_> {
         let progress = Arc::clone(group.progress());
 
         self.controllers.restore(cores)?;
-        // sleep: followers take over early only from a leader that they have probed.
-        std::thread::sleep(Duration::from_secs(3));
         let floor = self.controllers.fail_over(&group)?;
+        self.controllers.restore(cores)?;
+        let rate = options.size(options.rate, 20, 100);
+        let control = self.fail_over_during_writes(&group, rate)?;
         self.controllers.restore(cores)?;
 
         let target = Target::http(HTTP, workload::STILL, &["team/still"]);
         let traffic = Traffic::start(Plan { per_second: 50, ..Plan::of(vec![target]) })?;
-        let rate = options.size(options.rate, 20, 100);
         let period = Duration::from_secs(options.size(options.seconds, 3, 30).into());
         let before = progress.counts();
         let (failover, lags) = self.fail_over_during_churn(&group, rate, period)?;
@@ -189,12 +192,29 @@ impl Fixture<'_> {
         let current = missed.map(acknowledged).fold(failover.connected, Instant::max);
         println!("{}", Failover::HEADER);
         floor.print("floor, without churn", floor.connected);
+        control.print("API writes that change no endpoint", control.connected);
         failover.print("with churn", current);
         print_lags(&lags, failover.killed..current);
 
         let Some(dir) = options.plots.as_ref().filter(|_| cores.is_none()) else { return Ok(()) };
         let title = format!("Push lag: {} routes, {agents} agents, {rate} changes per second", self.routes);
         plot(&lags, failover.killed..current, title, dir, &format!("failover-{agents}"))
+    }
+
+    /// Shows how much of the cost of churn is the API server's, which shares the machine.
+    fn fail_over_during_writes(&mut self, group: &AgentGroup, rate: u32) -> Result<Failover> {
+        let Fixture { environment, controllers, workload, services, next_serial, .. } = self;
+        let stop = CancellationToken::new();
+        let serials = (*next_serial..).take_while(|_| !stop.is_cancelled());
+        let write = async |serial| workload.annotate_slice(serial % *services, serial).await;
+
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| environment.runtime.block_on(write_at(rate, serials, write)));
+            let failover = controllers.fail_over(group);
+            stop.cancel();
+            writer.join().map_err(|_| anyhow!("the writer panicked"))??;
+            failover
+        })
     }
 
     /// Changes endpoints from one `period` before a failover until one after it. Starts the table of quantities.
@@ -214,9 +234,12 @@ impl Fixture<'_> {
         println!("\n| controller | cores | RSS MiB | peak MiB |\n| --- | --- | --- | --- |");
         let Fixture { environment, controllers, workload, services, next_serial, .. } = self;
         let serials = (*next_serial..).take_while(|_| !stop.is_cancelled());
+        let write = async |serial| {
+            progress.written();
+            workload.move_endpoint(serial % *services, serial).await
+        };
         let (failover, writes) = std::thread::scope(|scope| {
-            let writer =
-                scope.spawn(|| environment.runtime.block_on(churn(workload, progress, *services, rate, serials)));
+            let writer = scope.spawn(|| environment.runtime.block_on(write_at(rate, serials, write)));
             let stop = stop.clone().drop_guard();
             controllers.print_usage("before the kill", group, period)?;
             let failover = controllers.fail_over(group)?;
@@ -253,13 +276,11 @@ impl Fixture<'_> {
     }
 }
 
-/// Changes one endpoint of each Service in turn, and returns the latencies of the API writes.
-async fn churn(
-    workload: &Workload,
-    progress: &Progress,
-    services: u64,
+/// Calls `write` for `rate` serial numbers per second, and returns its latencies.
+async fn write_at(
     rate: u32,
     serials: impl Iterator<Item = u64>,
+    write: impl AsyncFn(u64) -> Result<()>,
 ) -> Result<Samples> {
     let (began, writes) = (tokio::time::Instant::now(), Mutex::new(Samples::default()));
     let mut serials = serials.peekable();
@@ -268,8 +289,7 @@ async fn churn(
         // sleep: paces the changes.
         tokio::time::sleep_until(began + Duration::from_secs(serial - first) / rate).await;
         let sent = Instant::now();
-        progress.written();
-        workload.move_endpoint(serial % services, serial).await?;
+        write(serial).await?;
         writes.lock().add(sent.elapsed());
         Ok(())
     })

@@ -1,8 +1,10 @@
 //! Kills the leader of three controllers, and measures what the return of the agents costs each side.
 
+use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use e2e::http_client::unix_get;
 use e2e::replicas::CONTROLLERS;
 use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::{PUSH, Replica, ReplicaConfig, advertised_ip};
@@ -23,16 +25,18 @@ pub(super) struct Failover {
     handshakes: f64,
     leader_cpu: Duration,
     follower_cpu: Duration,
-    own_cpu: Duration,
+    agents_cpu: Duration,
+    /// The CPU time that nothing on the machine used.
+    idle: Duration,
 }
 
 impl Failover {
     pub(super) const HEADER: &str = "\n| failover | all current s | elections | handshakes with the leader per agent \
-        | leader CPU s | follower CPU s | agents and writer CPU s |\n| --- | --- | --- | --- | --- | --- | --- |";
+        | leader CPU s | follower CPU s | agents' CPU s | idle CPU s |\n| --- | --- | --- | --- | --- | --- | --- | --- |";
 
     pub(super) fn print(&self, name: &str, current: Instant) {
         let seconds = |time: Duration| format!("{:.2}", time.as_secs_f64());
-        let cpu = [self.leader_cpu, self.follower_cpu, self.own_cpu].map(seconds).join(" | ");
+        let cpu = [self.leader_cpu, self.follower_cpu, self.agents_cpu, self.idle].map(seconds).join(" | ");
         println!(
             "| {name} | {} | {} | {:.2} | {cpu} |",
             seconds(current - self.killed),
@@ -42,34 +46,51 @@ impl Failover {
     }
 }
 
+fn args(number: u8, agents: usize) -> Vec<String> {
+    // Followers probe the leader on this port, as in the chart.
+    let metrics = format!("--metrics-listen={}:9445", advertised_ip(number));
+    let expected = (0..agents).map(|agent| format!("--expect-agent=agent-{agent}"));
+    [metrics, "--agents-per-address=16384".to_owned()].into_iter().chain(expected).collect()
+}
+
 pub(super) struct Controllers<'a> {
     environment: &'a Environment,
     replicas: Vec<Replica>,
     limits: Vec<CpuLimit>,
+    /// The ID of the thread that runs the simulated agents.
+    agents_thread: u32,
 }
 
 impl<'a> Controllers<'a> {
-    pub(super) fn start(environment: &'a Environment) -> Result<Controllers<'a>> {
+    pub(super) fn start(environment: &'a Environment, agents_thread: u32) -> Result<Controllers<'a>> {
         let start = |number| {
-            // Followers probe the leader on this port, as in the chart.
-            let metrics = format!("--metrics-listen={}:9445", advertised_ip(number));
-            let more = vec![metrics, "--agents-per-address=16384".to_owned()];
-            let config = ReplicaConfig { more, relay_agents: false, ..environment.config.clone() };
+            let config = ReplicaConfig { more: args(number, 0), relay_agents: false, ..environment.config.clone() };
             Replica::start(environment.runtime.handle(), number, &config)
         };
         let replicas = (1..=CONTROLLERS).map(start).collect::<Result<_>>()?;
-        let mut controllers = Controllers { environment, replicas, limits: Vec::new() };
+        let mut controllers = Controllers { environment, replicas, limits: Vec::new(), agents_thread };
         controllers.restore(None)?;
         Ok(controllers)
+    }
+
+    /// Restarts all replicas with the names of this many agents, which they would otherwise learn from the pods.
+    pub(super) fn expect_agents(&mut self, agents: usize) -> Result<()> {
+        for (number, replica) in (1..).zip(&mut self.replicas) {
+            replica.set_args(args(number, agents));
+            if replica.process().is_ok() {
+                replica.end()?;
+            }
+        }
+        self.restore(None)
     }
 
     /// Restarts a killed replica and waits until all are ready. Each then gets at most `cores`.
     pub(super) fn restore(&mut self, cores: Option<f64>) -> Result<()> {
         self.limits.clear();
-        for replica in &mut self.replicas {
-            if replica.process().is_err() {
-                replica.start_again()?;
-            }
+        for replica in self.replicas.iter_mut().filter(|replica| replica.process().is_err()) {
+            replica.start_again()?;
+        }
+        for replica in &self.replicas {
             until(LIMIT, "the controller is ready", || Ok(self.environment.runtime.block_on(replica.is_ready())))
                 .with_context(|| replica.logs())?;
             if let Some(cores) = cores {
@@ -106,12 +127,27 @@ impl<'a> Controllers<'a> {
         Ok(())
     }
 
+    /// Followers take over before the Lease expires only from a leader that has responded to their probes.
+    fn wait_for_probes(&self, leader: usize) -> Result<()> {
+        let reply = self.environment.runtime.block_on(unix_get(&self.replicas[leader].socket(), "/identity"))?;
+        let identity = std::str::from_utf8(&reply.body)?;
+        let is_response = |line: &str| line.contains("the leader responds to probes") && line.contains(identity);
+
+        for (_, follower) in self.replicas.iter().enumerate().filter(|(at, _)| *at != leader) {
+            let has_probed = || Ok(fs::read_to_string(follower.log())?.lines().any(is_response));
+            until(LIMIT, "the follower has probed the leader", has_probed).with_context(|| follower.logs())?;
+        }
+        Ok(())
+    }
+
     pub(super) fn fail_over(&mut self, group: &AgentGroup) -> Result<Failover> {
         let progress = group.progress();
         let old = self.leader(group)?;
+        self.wait_for_probes(old)?;
         let epoch = progress.epoch();
         let before = self.cpu();
         let own_before = Cpu::of(std::process::id());
+        let idle_before = usage::idle()?;
         attempts::take();
 
         let killed = Instant::now();
@@ -119,7 +155,8 @@ impl<'a> Controllers<'a> {
         until(LIMIT, "all agents are connected to the new leader", || Ok(progress.served(epoch + 1) >= group.len()))
             .with_context(|| progress.describe())?;
         let connected = Instant::now();
-        let own_cpu = Cpu::of(std::process::id()).since(&own_before);
+        let agents_cpu = Cpu::of(std::process::id()).of_thread(self.agents_thread).since(&own_before);
+        let idle = usage::idle()?.saturating_sub(idle_before);
         let cpu: Vec<_> = self.cpu().iter().zip(&before).map(|(after, before)| after.since(before)).collect();
 
         let new = self.leader(group)?;
@@ -132,7 +169,8 @@ impl<'a> Controllers<'a> {
             handshakes: attempts as f64 / group.len() as f64,
             leader_cpu: cpu[new],
             follower_cpu: cpu.iter().sum::<Duration>().saturating_sub(cpu[new]),
-            own_cpu,
+            agents_cpu,
+            idle,
         })
     }
 }
