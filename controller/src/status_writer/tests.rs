@@ -171,7 +171,7 @@ async fn nothing_is_written_after_the_term_expires() {
 async fn a_new_leader_waits_for_agents_before_writing() {
     let fixture = Fixture::start([]).await;
     // sleep: agents need a moment to find a new leader.
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    sleep(Duration::from_millis(300)).await;
     fixture.applies("a", Vec::new());
     until("it writes", || !fixture.object(PROXY_FLEETS)["status"]["agents"].is_null()).await;
     assert_eq!(fixture.object(PROXY_FLEETS)["status"]["agents"], 1, "the first thing that it writes");
