@@ -15,10 +15,9 @@ use translate::ObjectKind;
 use super::Writer;
 use super::adaptive_rate::AdaptiveRate;
 use super::api::{self, WriteError};
-use super::check_budget::CheckBudget;
 use super::event::EventId;
 use super::plan::{Plan, Snapshot, Write};
-use super::queue::{Action, Key, Limits, Part, Queue, SECOND};
+use super::queue::{Action, Bucket, Key, Limits, Part, Queue, Rate, SECOND};
 use crate::report::Report;
 use crate::report::status_targets::WriteQueue;
 use crate::source::api_server::Connections;
@@ -32,6 +31,12 @@ const MAX_IN_FLIGHT: usize = 8;
 const CHUNK: usize = 32;
 /// The pause after acknowledgments woke objects, per object. It bounds the cost of many objects that stay pending.
 const WAKE_PAUSE_US: u64 = 2_000;
+/// The agents that checks of unchanged objects may visit: a million per second, or about a twentieth of a core. The
+/// burst covers one [`TICK`].
+///
+/// A check visits every agent of the object's fleets. A new leader checks all objects, and polls those that wait for
+/// proxies, so with thousands of agents it would have no CPU time left for their handshakes.
+const AGENT_VISITS: Rate = Rate { burst: 100_000, every_us: 1 };
 
 type Completion = (Key, Write, Result<String, WriteError>);
 
@@ -46,7 +51,8 @@ pub(super) struct Driver<'a> {
     rate: Option<AdaptiveRate>,
     /// This queue's share of the depth gauge.
     depth: i64,
-    budget: CheckBudget,
+    /// See [`AGENT_VISITS`].
+    budget: Bucket,
     /// How many unchanged objects the next step takes from dirty kinds, and how many from timers. One limit for both
     /// keeps either from using up the budget.
     unchanged_limit: usize,
@@ -67,7 +73,7 @@ impl<'a> Driver<'a> {
             requests,
             rate: None,
             depth: 0,
-            budget: CheckBudget::default(),
+            budget: Bucket::default(),
             unchanged_limit: CHUNK,
         }
     }
@@ -171,8 +177,8 @@ impl<'a> Driver<'a> {
         // The status of an Ingress is its address, which does not depend on the agents.
         let costly =
             checked.iter().filter(|(object, part)| (object.kind(), *part) != (ObjectKind::Ingress, Part::Status));
-        let visits = report.read(|report| costly.map(|(object, _)| report.agents_needed_by(object)).sum());
-        self.budget.spend(visits, report.now_us());
+        let visits: usize = report.read(|report| costly.map(|(object, _)| report.agents_needed_by(object)).sum());
+        self.budget.take(visits as u64, AGENT_VISITS, report.now_us());
     }
 
     /// Sends due writes, then waits for a response, a timer, the next tick or `wake`, unless more work is ready.
@@ -203,7 +209,7 @@ impl<'a> Driver<'a> {
             () = tokio::time::sleep(pause) => {}
             () = wake => {}
         }
-        self.unchanged_limit = if self.budget.is_exhausted(report.now_us()) { 0 } else { CHUNK };
+        self.unchanged_limit = if report.now_us() < self.budget.token_at(AGENT_VISITS) { 0 } else { CHUNK };
     }
 
     /// Locks the report for one key at a time.

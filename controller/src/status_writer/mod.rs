@@ -4,7 +4,6 @@
 
 mod adaptive_rate;
 mod api;
-mod check_budget;
 mod driver;
 mod event;
 mod gateway_patch;

@@ -22,7 +22,7 @@ pub(super) enum Part {
 
 pub(super) type Key = (ObjectId, Part);
 
-/// A rate limit: `burst` writes at once, then one per `every_us`.
+/// A rate limit: `burst` tokens at once, then one per `every_us`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rate {
     pub(super) burst: u64,
@@ -38,17 +38,19 @@ impl Rate {
 
 /// A token bucket, kept as the time at which it is full again.
 #[derive(Clone, Copy, Debug, Default)]
-struct Bucket {
+pub(super) struct Bucket {
     full_at: u64,
 }
 
 impl Bucket {
-    fn token_at(self, rate: Rate) -> u64 {
+    /// Returns from when the bucket has a token.
+    pub(super) fn token_at(self, rate: Rate) -> u64 {
         self.full_at.saturating_sub(rate.burst.saturating_sub(1) * rate.every_us)
     }
 
-    fn take(&mut self, rate: Rate, now: u64) {
-        self.full_at = self.full_at.max(now) + rate.every_us;
+    /// Takes tokens, even if the bucket has fewer.
+    pub(super) fn take(&mut self, tokens: u64, rate: Rate, now: u64) {
+        self.full_at = self.full_at.max(now) + tokens * rate.every_us;
     }
 }
 
@@ -249,8 +251,8 @@ impl Queue {
     pub(super) fn sent(&mut self, key: &Key, now: u64) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         entry.slot = Slot::InFlight;
-        entry.bucket.take(self.limits.each, now);
-        self.bucket.take(self.limits.all, now);
+        entry.bucket.take(1, self.limits.each, now);
+        self.bucket.take(1, self.limits.all, now);
     }
 
     /// Records a success and returns how long the key was stale. The caller must reschedule it.

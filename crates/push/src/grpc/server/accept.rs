@@ -52,11 +52,15 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the default limits, with unauthenticated connections restricted to an eighth of `open_files`
-    /// (RLIMIT_NOFILE).
+    /// Returns the default limits, restricted to shares of `open_files` (RLIMIT_NOFILE): two thirds for agents, whether
+    /// connected or expected, and an eighth for other unauthenticated connections.
     pub fn for_open_files(open_files: usize) -> Limits {
         let default = Limits::default();
-        Limits { unauthenticated: default.unauthenticated.min(open_files / 8), ..default }
+        Limits {
+            connections: default.connections.min(open_files / 3 * 2),
+            unauthenticated: default.unauthenticated.min(open_files / 8),
+            ..default
+        }
     }
 }
 
@@ -266,7 +270,7 @@ pub(super) async fn accept(
         // After a failover, all agents are in their handshake at once, and must not evict each other.
         let connected = acceptor.limits.connections - acceptor.permits.available_permits();
         let absent = expected_agents().min(acceptor.limits.connections).saturating_sub(connected);
-        pool.resize(acceptor.limits.unauthenticated + absent);
+        pool.resize(acceptor.limits.unauthenticated + absent).await;
 
         let slot = pool.admit(address.ip()).await;
         let acceptor = Arc::clone(&acceptor);

@@ -75,24 +75,29 @@ impl Pool {
         Pool { table: Arc::default(), permits: Arc::new(Semaphore::new(capacity)), capacity }
     }
 
-    /// Changes the capacity, to at least one. This evicts nothing: only free places are removed.
-    pub(super) fn resize(&mut self, capacity: usize) {
-        if capacity > self.capacity {
-            self.permits.add_permits(capacity - self.capacity);
-            self.capacity = capacity;
-        } else {
-            self.capacity -= self.permits.forget_permits(self.capacity - capacity.max(1));
+    /// Changes the capacity, to at least one. Evicts the connections that no longer fit.
+    pub(super) async fn resize(&mut self, capacity: usize) {
+        let capacity = capacity.max(1);
+        self.permits.add_permits(capacity.saturating_sub(self.capacity));
+        for _ in capacity..self.capacity {
+            self.take_place().await.into_iter().for_each(OwnedSemaphorePermit::forget);
         }
+        self.capacity = capacity;
     }
 
-    /// Admits a connection. If the pool is full, evicts another and waits until its [`Slot`] is dropped, so the
+    /// Takes a free place. If there is none, evicts a connection and waits until its [`Slot`] is dropped, so the
     /// capacity also bounds file descriptors.
-    pub async fn admit(&mut self, source: IpAddr) -> Slot {
+    async fn take_place(&self) -> Option<OwnedSemaphorePermit> {
         if self.permits.available_permits() == 0 {
             self.table.lock().evict();
         }
         // The semaphore is never closed.
-        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
+        Arc::clone(&self.permits).acquire_owned().await.ok()
+    }
+
+    /// Admits a connection, and evicts another if the pool is full.
+    pub async fn admit(&mut self, source: IpAddr) -> Slot {
+        let permit = self.take_place().await;
         let abort = AbortHandle::default();
         let mut table = self.table.lock();
         let number = table.next;
