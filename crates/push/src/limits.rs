@@ -116,8 +116,8 @@ pub struct Sizes {
     pub member_roots: usize,
     /// The same for the digests of member buckets, 80 s.
     pub bucket_digests: usize,
-    /// The sent sets that a stream tracks until it has caught up. Beyond that, it sends full sets.
-    pub sent_sets: usize,
+    /// The member versions that a stream tracks until it has caught up. Beyond that, it sends full sets.
+    pub sent_versions: usize,
     /// The unknown sets that one resync drops from an agent. The next heartbeat reveals any others.
     pub stray_sets: usize,
 }
@@ -138,7 +138,7 @@ impl Default for Sizes {
             tombstones: 65_536,
             member_roots: 4_096,
             bucket_digests: 8_192,
-            sent_sets: 4_096,
+            sent_versions: 65_536,
             stray_sets: 65_536,
         }
     }

@@ -21,7 +21,7 @@ pub(crate) fn draw(rng: &mut Rng) -> Sizes {
         tombstones: pick(default.tombstones, &[1, 2]),
         member_roots: pick(default.member_roots, &[1, 3]),
         bucket_digests: pick(default.bucket_digests, &[1, 3]),
-        sent_sets: pick(default.sent_sets, &[1, 2]),
+        sent_versions: pick(default.sent_versions, &[1, 4]),
         stray_sets: pick(default.stray_sets, &[1, 2]),
     }
 }

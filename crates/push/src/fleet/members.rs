@@ -1,7 +1,9 @@
 //! Stores the member sets of a fleet, with a short history for deltas.
 
 mod bucket_history;
+mod small_updates;
 mod update;
+mod update_buffer;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -12,7 +14,9 @@ use proxy_api::{Digest, MemberTree};
 
 use crate::limits::{self, Sizes};
 use bucket_history::BucketHistory;
+use small_updates::SmallUpdates;
 pub use update::{EncodedUpdate, UpdateSize};
+pub use update_buffer::UpdateBuffer;
 
 /// A delta between two states of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +60,10 @@ pub struct MemberSet {
     members: Arc<[Arc<str>]>,
     digest: Digest,
     is_too_large: bool,
+    /// The earlier states, oldest first.
     past: VecDeque<Snapshot>,
+    /// The version of the last of them, so that most updates need not read it.
+    previous: Option<u64>,
     gone: Option<Box<Tombstone>>,
     /// The set's version when the current root was published, if it has changed since.
     with_root: Option<u64>,
@@ -83,6 +90,11 @@ impl MemberSet {
     /// Returns the member version of the last change.
     pub fn version(&self) -> u64 {
         self.version
+    }
+
+    /// Returns the member versions of the earlier states from which a delta can start, newest first.
+    pub fn earlier_versions(&self) -> impl Iterator<Item = u64> {
+        self.previous.into_iter().chain(self.past.iter().rev().skip(1).map(|past| past.version))
     }
 
     /// Returns the members, sorted and unique.
@@ -168,6 +180,7 @@ pub struct MemberSets {
     tombstones: BTreeMap<u64, usize>,
     /// Tombstones up to this version have been evicted.
     forgotten: u64,
+    small_updates: RefCell<SmallUpdates>,
     pub(super) sizes: Sizes,
 }
 
@@ -209,6 +222,7 @@ impl MemberSets {
                     }
                     set.past.iter_mut().for_each(|past| past.delta = OnceLock::new());
                 }
+                set.previous = set.past.back().map(|past| past.version);
                 set.version = version;
                 set.is_too_large = is_too_large(&members);
                 set.members = members;
@@ -220,6 +234,7 @@ impl MemberSets {
         };
         self.version = version;
         self.by_version.insert(version, slot);
+        self.small_updates.get_mut().remove(slot);
         self.tree.insert(name, digest);
         self.root = None;
     }
@@ -236,6 +251,7 @@ impl MemberSets {
             members,
             digest,
             past: VecDeque::new(),
+            previous: None,
             gone: None,
             with_root: None,
             encoded: RefCell::default(),
@@ -261,6 +277,7 @@ impl MemberSets {
         }
         set.gone = Some(Box::new(Tombstone { after: serial, last_version: set.version, last_digest: set.digest }));
         set.past = VecDeque::new();
+        set.previous = None;
         set.encoded = RefCell::default();
         set.members = Arc::default();
         set.version = version;

@@ -30,7 +30,7 @@ use crate::secret::Secret;
 pub use admission::{Admission, Admitted};
 pub use frames::Frames;
 pub use gate::Gate;
-pub use members::{EncodedUpdate, MemberSet, MemberSets, SetDelta, Tombstone, UpdateSize};
+pub use members::{EncodedUpdate, MemberSet, MemberSets, SetDelta, Tombstone, UpdateBuffer, UpdateSize};
 pub use refusals::{Refusals, Retry};
 pub use snapshots::Desired;
 

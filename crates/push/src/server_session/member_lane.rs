@@ -3,8 +3,9 @@
 mod batch;
 mod id_set;
 mod resync;
+mod sent_versions;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -12,9 +13,9 @@ use proto::v1::controller_message::Message;
 use proto::v1::{MembersBatch, SendMemberBuckets, SendMemberSets};
 use proxy_api::Digest;
 
-use self::batch::Batch;
 use self::id_set::IdSet;
-use crate::fleet::{Fleet, UpdateSize};
+use self::sent_versions::SentVersions;
+use crate::fleet::{Fleet, UpdateBuffer, UpdateSize};
 use crate::limits;
 use crate::wire::{self, ProtocolError};
 
@@ -66,15 +67,11 @@ pub(super) struct MemberLane {
     baseline: Baseline,
     /// The IDs whose names were sent on this stream.
     announced: IdSet,
-    /// The member version at which the lane last caught up. It is the delta base for sets not in `sent`, or `None` if
-    /// `sent` overflowed.
-    caught_up: Option<u64>,
-    /// The versions sent since then, by set ID.
-    sent: BTreeMap<u32, u64>,
+    sent: SentVersions,
     /// The IDs that an empty agent has yet to get. Later changes cannot add to them.
     initial: Range<u32>,
     /// The IDs of other sets to send in full even if unchanged.
-    resend: BTreeSet<u32>,
+    resend: IdSet,
     drops: BTreeMap<Arc<str>, PendingDrop>,
     /// Sets that the agent rejected. They are not resent until they change.
     refused: BTreeMap<Arc<str>, Digest>,
@@ -83,9 +80,9 @@ pub(super) struct MemberLane {
     /// Oversized sets that have not been reported yet.
     too_large: Vec<Arc<str>>,
     /// See [`MemberLane::queue_changes`].
-    queued: VecDeque<Batch>,
+    queued: VecDeque<UpdateBuffer>,
     /// The latest batch and the offset of its next part, until all parts are sent.
-    sending: Option<(Batch, usize)>,
+    sending: Option<(UpdateBuffer, usize)>,
     in_flight: VecDeque<SentBatch>,
     /// See [`limits::MEMBER_WINDOW`].
     window: usize,
@@ -112,10 +109,9 @@ impl MemberLane {
             began_empty,
             baseline,
             announced: IdSet::default(),
-            caught_up: Some(cursor),
-            sent: BTreeMap::new(),
+            sent: SentVersions::up_to(cursor),
             initial: if began_empty { 0..sets.by_id().len() as u32 } else { 0..0 },
-            resend: BTreeSet::new(),
+            resend: IdSet::default(),
             drops: BTreeMap::new(),
             refused: BTreeMap::new(),
             refusal_reported: false,
@@ -155,11 +151,12 @@ impl MemberLane {
             let cursor = self.cursor;
             self.start_resync(fleet);
             self.cursor = cursor;
+            self.sent = SentVersions::up_to(cursor);
         }
         while let Some(batch) = self.next_batch(fleet, None) {
             self.queued.push_back(batch);
         }
-        self.seq + self.queued.iter().map(Batch::count).sum::<u64>()
+        self.seq + self.queued.iter().map(UpdateBuffer::count).sum::<u64>()
     }
 
     /// Returns the fleet's member version if nothing remains to be sent.
@@ -222,9 +219,9 @@ impl MemberLane {
             return None;
         };
         self.seq += batch.count();
-        self.last_size = batch.size;
+        self.last_size = batch.size();
         let completes = self.complete(fleet);
-        self.in_flight.push_back(SentBatch { last_seq: self.seq, bytes: batch.bytes, completes });
+        self.in_flight.push_back(SentBatch { last_seq: self.seq, bytes: batch.bytes(), completes });
         self.sending = Some((batch, 0));
         self.next_part(fleet)
     }
@@ -232,13 +229,13 @@ impl MemberLane {
     /// Returns the next part of a batch. It must precede any message with [`MemberLane::seq`].
     pub(super) fn next_part(&mut self, fleet: &Fleet) -> Option<Message> {
         let (batch, offset) = self.sending.take()?;
-        let end = batch.bytes.min(offset + fleet.sizes.member_part);
+        let end = batch.bytes().min(offset + fleet.sizes.member_part);
         let part = MembersBatch {
             epoch: fleet.epoch(),
             seq: self.seq + 1 - batch.count(),
             updates: batch.part(offset..end).into(),
             offset: offset as u64,
-            remaining: (batch.bytes - end) as u64,
+            remaining: (batch.bytes() - end) as u64,
         };
         if part.remaining > 0 {
             self.sending = Some((batch, end));
@@ -268,18 +265,12 @@ impl MemberLane {
     /// Starts a resync because the history no longer reaches back to the cursor.
     fn start_resync(&mut self, fleet: &Fleet) {
         self.cursor = fleet.members().version();
-        self.mark_caught_up();
+        self.sent = SentVersions::up_to(self.cursor);
         self.baseline = Baseline::NeedBuckets;
         // Any set may have been deleted, and its ID reused.
         self.announced = IdSet::default();
         self.refused.clear();
         self.began_empty = false;
-    }
-
-    /// Records that the cursor has reached the latest version.
-    fn mark_caught_up(&mut self) {
-        self.caught_up = Some(self.cursor);
-        self.sent.clear();
     }
 
     /// Returns the sets found to be oversized since the last call. The agent keeps their old members.
@@ -309,7 +300,9 @@ impl MemberLane {
     /// Schedules a set to be sent in full.
     pub(super) fn resync(&mut self, name: &str, fleet: &Fleet) -> Result<(), ProtocolError> {
         wire::name(name, limits::SET_NAME)?;
-        self.resend.extend(fleet.members().get(name).map(|set| set.id()));
+        if let Some(set) = fleet.members().get(name) {
+            self.resend.insert(set.id());
+        }
         Ok(())
     }
 
@@ -319,7 +312,7 @@ impl MemberLane {
         self.refusal_reported = true;
         let Some(set) = fleet.members().get(name).filter(|set| set.gone().is_none()) else { return Ok(()) };
         // A set that has changed since will be sent anyway.
-        if set.version() <= self.cursor || self.sent.get(&set.id()) == Some(&set.version()) {
+        if set.version() <= self.cursor || self.sent.contains(set.version()) {
             self.refused.insert(name.into(), set.digest());
         }
         Ok(())

@@ -259,6 +259,33 @@ fn thousands_of_missed_changes_and_deletions_take_one_round_trip() {
 }
 
 #[test]
+fn an_agent_that_never_catches_up_gets_deltas_from_the_states_that_it_has() {
+    // Returns how many of 200 updates are full sets. The agent panics at a delta with the wrong base.
+    let full_sets = |sent_versions| {
+        let sizes = limits::Sizes { member_window: 1, member_batch: 1, sent_versions, ..Default::default() };
+        let mut fleet = Fleet::new(1).with_sizes(sizes);
+        fleet.publish(FleetChange { members: endpoints(0..5, 0).members, ..route(0) });
+        let mut pair = Pair::new(&mut fleet);
+
+        let mut full_sets = 0;
+        for step in 1..=200 {
+            fleet.publish(endpoint(step % 5, 2 * step));
+            fleet.publish(endpoint((step + 2) % 5, 2 * step + 1));
+            let message = pair.server.poll(0, &mut fleet).expect("a batch");
+            full_sets += usize::from(pair.server.push_of(&message, &fleet).expect("a push").full);
+            pair.step_agent(agent_session::Input::Received(message));
+            pair.reply(&mut fleet);
+        }
+        pair.settle(&mut fleet);
+        full_sets
+    };
+
+    assert_eq!(full_sets(limits::Sizes::default().sent_versions), 0);
+    assert!((1..=25).contains(&full_sets(100)), "each set is sent in full once per 100 versions");
+    assert!(full_sets(1) > 100);
+}
+
+#[test]
 fn a_resync_delivers_more_keys_than_one_request_holds() {
     let volume = Pair::new(&mut fleet()).volume;
     let mut change = FleetChange::default();

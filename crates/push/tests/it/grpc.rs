@@ -21,6 +21,7 @@ use push::grpc::client::{self, Credentials, Link};
 use push::grpc::server::{self, SessionHandler, Welcome};
 use push::grpc::tls::{self, CONTROLLER_NAME, TlsSlot};
 use push::grpc::{SharedFleet, enroll};
+use push::server_session::measure::Push;
 use push::server_session::{Event, Role};
 use rustls_pki_types::CertificateDer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -44,6 +45,8 @@ struct TestHandler {
     lapsed: AtomicBool,
     expected_agents: AtomicUsize,
     events: Mutex<Vec<(String, u64, Event)>>,
+    /// The session of each push.
+    pushes: Mutex<Vec<u64>>,
 }
 
 impl SessionHandler for TestHandler {
@@ -68,6 +71,11 @@ impl SessionHandler for TestHandler {
 
     fn event(&self, agent: &AgentIdentity, (): &(), session: u64, event: Event) {
         self.events.lock().unwrap().push((agent.uid.clone(), session, event));
+    }
+
+    fn push_started(&self, (): &(), session: u64, _: Push) -> Option<String> {
+        self.pushes.lock().unwrap().push(session);
+        None
     }
 }
 
@@ -119,6 +127,7 @@ impl Controller {
             lapsed: AtomicBool::new(false),
             expected_agents: AtomicUsize::new(0),
             events: Mutex::default(),
+            pushes: Mutex::default(),
         });
         let (push, enroll) =
             (TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
@@ -617,6 +626,56 @@ async fn all_expected_agents_can_be_in_their_handshake_at_once_and_then_occupy_t
     let mut first = stalled(&controller, controller.push, 1, Stall::Silent).await.unwrap();
     let _second = stalled(&controller, controller.push, 1, Stall::Silent).await.unwrap();
     let _ = within("eviction", first.read_to_end(&mut Vec::new())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flood_loses_the_room_of_agents_that_are_no_longer_expected() {
+    let limits = Limits { unauthenticated: 1, handshake: Duration::from_secs(3600), ..Limits::default() };
+    let controller = Controller::start_with(&[], limits).await;
+    controller.handler.expected_agents.store(4, Ordering::SeqCst);
+    let mut flood = Vec::new();
+    for _ in 0..5 {
+        flood.push(stalled(&controller, controller.push, 1, Stall::AfterHandshake).await.unwrap());
+    }
+
+    controller.handler.expected_agents.store(0, Ordering::SeqCst);
+    let _last = stalled(&controller, controller.push, 1, Stall::Silent).await.unwrap();
+    for mut tcp in flood {
+        let _ = within("eviction", tcp.read_to_end(&mut Vec::new())).await;
+    }
+}
+
+#[test]
+fn connections_leave_a_part_of_the_open_files_unused() {
+    for open_files in [256, 1_024, 20_000] {
+        // The enrollment listener has a pool of its own.
+        let limits = Limits::for_open_files(open_files);
+        assert!(limits.connections + 2 * limits.unauthenticated <= open_files * 19 / 20);
+    }
+    assert_eq!(Limits::for_open_files(1 << 20).connections, Limits::default().connections);
+}
+
+#[tokio::test]
+async fn sessions_with_many_member_updates_take_turns() {
+    let controller = Controller::start(&[]).await;
+    controller.publish("a", "1");
+    let mut agents = Vec::new();
+    for uid in ["uid-1", "uid-2"] {
+        let mut agent = TestAgent::connect(&controller, &controller.good(uid)).await;
+        agent.until("the configuration", |volume| volume.applied.is_some()).await;
+        agents.push(agent);
+    }
+    controller.handler.pushes.lock().unwrap().clear();
+
+    let set = |number: u32| (format!("{number:0200}").into(), Some(["10.0.0.1:80".into()].into()));
+    controller.handler.fleet.publish(FleetChange { members: (0..2_000).map(set).collect(), ..FleetChange::default() });
+    let root = controller.handler.fleet.with(|fleet| fleet.members().root());
+    for agent in &mut agents {
+        agent.until("all sets", |volume| volume.member_tree.root() == root).await;
+    }
+
+    let pushes = controller.handler.pushes.lock().unwrap();
+    assert_ne!(pushes[0], pushes[1], "{pushes:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -998,7 +998,7 @@ fn an_agent_whose_member_root_this_leader_never_published_gets_only_what_changed
     fixture.receive(Up::MemberBuckets(MemberBuckets { bucket_digests }));
     let sent = updates(&fixture.poll_all());
     let sent: Vec<_> = sent.iter().map(|update| (&*update.set_name, is_drop(update))).collect();
-    assert_eq!(sent, [("s3", true), ("s2", false), ("s4", false), ("new", false)]);
+    assert_eq!(sent, [("s3", true), ("new", false), ("s4", false), ("s2", false)]);
 }
 
 #[test]

@@ -152,12 +152,20 @@ impl<'a> Controllers<'a> {
 
         let killed = Instant::now();
         self.replicas[old].kill()?;
-        until(LIMIT, "all agents are connected to the new leader", || Ok(progress.served(epoch + 1) >= group.len()))
-            .with_context(|| progress.describe())?;
+        let all_connected = || Ok(progress.served(epoch + 1) >= group.len());
+        let outcome = until(LIMIT, "all agents are connected to the new leader", all_connected);
         let connected = Instant::now();
         let agents_cpu = Cpu::of(std::process::id()).of_thread(self.agents_thread).since(&own_before);
         let idle = usage::idle()?.saturating_sub(idle_before);
         let cpu: Vec<_> = self.cpu().iter().zip(&before).map(|(after, before)| after.since(before)).collect();
+
+        // Without a recovery there is no table, and this shows which side lacked CPU time.
+        eprintln!(
+            "{} agents connected in {:.1?}; CPU time: controllers {cpu:.1?}, agents {agents_cpu:.1?}, idle {idle:.1?}",
+            progress.served(epoch + 1),
+            connected - killed,
+        );
+        outcome.with_context(|| progress.describe())?;
 
         let new = self.leader(group)?;
         let address = format!("{}:{PUSH}", advertised_ip(u8::try_from(new + 1)?));
