@@ -36,6 +36,8 @@ const ENROLL_MS: u64 = 3_000;
 const RESPONSE_MS: u64 = 8_000;
 /// Maximum limits, which also apply to a single candidate.
 const MAX_CONNECT_MS: u64 = 4_000;
+/// The maximum for a candidate that another has just named as the leader. Each question costs that one a handshake.
+const MAX_HINTED_CONNECT_MS: u64 = 16_000;
 const MAX_ENROLL_MS: u64 = 30_000;
 const MAX_RESPONSE_MS: u64 = 15_000;
 
@@ -198,10 +200,11 @@ impl Candidates {
         let limit = |first: u64, max: u64| {
             if several { first.saturating_mul(1 << candidate.timeouts.min(16)).min(max) } else { max }
         };
+        let follows_hint = self.list.iter().any(|candidate| candidate.hinted);
         Some(Attempt {
             address: candidate.address.clone(),
             enroll_ms: limit(ENROLL_MS, MAX_ENROLL_MS),
-            connect_ms: limit(CONNECT_MS, MAX_CONNECT_MS),
+            connect_ms: limit(CONNECT_MS, if follows_hint { MAX_HINTED_CONNECT_MS } else { MAX_CONNECT_MS }),
             response_ms: limit(RESPONSE_MS, MAX_RESPONSE_MS),
         })
     }

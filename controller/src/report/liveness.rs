@@ -167,12 +167,6 @@ impl Report {
         self.objects.drafts.get(object).map(|draft| self.fleets_affected_by(object, draft)).unwrap_or_default()
     }
 
-    /// Returns the number of agents in the fleets that an object needs.
-    pub(crate) fn agents_needed_by(&self, object: &ObjectId) -> usize {
-        let fleets = self.fleets_needed_by(object).into_iter().filter_map(|name| self.proxies.fleets.get(name));
-        fleets.map(|fleet| fleet.agents.len()).sum()
-    }
-
     /// Returns the object's requirements in each of its fleets.
     fn requirements<'a>(&'a self, object: &'a ObjectId, desired: &'a Fleets) -> impl Iterator<Item = Requirements<'a>> {
         let drafts = self.objects.drafts.get(object).into_iter();

@@ -10,7 +10,6 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use k8s_openapi::jiff::Timestamp;
 use tokio::task::JoinSet;
-use translate::ObjectKind;
 
 use super::Writer;
 use super::adaptive_rate::AdaptiveRate;
@@ -31,12 +30,14 @@ const MAX_IN_FLIGHT: usize = 8;
 const CHUNK: usize = 32;
 /// The pause after acknowledgments woke objects, per object. It bounds the cost of many objects that stay pending.
 const WAKE_PAUSE_US: u64 = 2_000;
-/// The agents that checks of unchanged objects may visit: a million per second, or about a twentieth of a core. The
-/// burst covers one [`TICK`].
+/// The microseconds that checks of unchanged objects may take: a second at once, and then a tenth of the time.
 ///
 /// A check visits every agent of the object's fleets. A new leader checks all objects, and polls those that wait for
-/// proxies, so with thousands of agents it would have no CPU time left for their handshakes.
-const AGENT_VISITS: Rate = Rate { burst: 100_000, every_us: 1 };
+/// proxies, so with thousands of agents it would have no CPU time left for their handshakes. Elapsed time also makes
+/// the checks yield on a machine that is short of CPU.
+const CHECK_TIME: Rate = Rate { burst: SECOND, every_us: 10 };
+/// The most that one chunk of checks takes from that budget, so that a pause of the process causes no long debt.
+const MAX_CHUNK_US: u64 = SECOND / 4;
 
 type Completion = (Key, Write, Result<String, WriteError>);
 
@@ -51,7 +52,7 @@ pub(super) struct Driver<'a> {
     rate: Option<AdaptiveRate>,
     /// This queue's share of the depth gauge.
     depth: i64,
-    /// See [`AGENT_VISITS`].
+    /// See [`CHECK_TIME`].
     budget: Bucket,
     /// How many unchanged objects the next step takes from dirty kinds, and how many from timers. One limit for both
     /// keeps either from using up the budget.
@@ -164,31 +165,25 @@ impl<'a> Driver<'a> {
             (changed, unchanged.map(key).collect::<Vec<_>>())
         });
 
-        for key in changed.iter().chain(&unchanged) {
-            self.queue.touched(key);
-            self.check(key);
-        }
-        self.spend_budget(&unchanged);
+        changed.iter().chain(&unchanged).for_each(|key| self.queue.touched(key));
+        changed.iter().for_each(|key| self.check(key));
+        self.check_unchanged(&unchanged);
         changed.len() == CHUNK || unchanged.len() == CHUNK
     }
 
-    fn spend_budget(&mut self, checked: &[Key]) {
-        let report = &self.writer.report;
-        // The status of an Ingress is its address, which does not depend on the agents.
-        let costly =
-            checked.iter().filter(|(object, part)| (object.kind(), *part) != (ObjectKind::Ingress, Part::Status));
-        let visits: usize = report.read(|report| costly.map(|(object, _)| report.agents_needed_by(object)).sum());
-        self.budget.take(visits as u64, AGENT_VISITS, report.now_us());
+    /// Checks objects, and takes the time from the budget.
+    fn check_unchanged(&mut self, keys: &[Key]) {
+        let began_us = self.writer.report.now_us();
+        keys.iter().for_each(|key| self.check(key));
+        let elapsed_us = self.writer.report.now_us().saturating_sub(began_us);
+        self.budget.take(elapsed_us.min(MAX_CHUNK_US), CHECK_TIME, began_us);
     }
 
     /// Sends due writes, then waits for a response, a timer, the next tick or `wake`, unless more work is ready.
     async fn step(&mut self, has_more: bool, wake: impl Future<Output = ()>) {
         let report = &self.writer.report;
         let due: Vec<_> = from_fn(|| self.queue.due(report.now_us())).take(self.unchanged_limit).collect();
-        for key in due.iter() {
-            self.check(key);
-        }
-        self.spend_budget(&due);
+        self.check_unchanged(&due);
 
         for _ in 0..CHUNK {
             let may_send = self.requests.len() < MAX_IN_FLIGHT && self.writer.term.holds();
@@ -209,7 +204,7 @@ impl<'a> Driver<'a> {
             () = tokio::time::sleep(pause) => {}
             () = wake => {}
         }
-        self.unchanged_limit = if report.now_us() < self.budget.token_at(AGENT_VISITS) { 0 } else { CHUNK };
+        self.unchanged_limit = if report.now_us() < self.budget.token_at(CHECK_TIME) { 0 } else { CHUNK };
     }
 
     /// Locks the report for one key at a time.

@@ -76,6 +76,41 @@ pub(super) enum Action<T> {
     Write(T),
 }
 
+/// The times at which keys are checked again. The two sets take turns, so a backlog in one does not stop the other.
+#[derive(Debug, Default)]
+struct Timers {
+    /// Write retries, and polls of objects that have not waited long.
+    urgent: BTreeSet<(u64, Key)>,
+    /// Polls at the maximum interval. A tenant can keep thousands of objects waiting.
+    background: BTreeSet<(u64, Key)>,
+    background_is_next: bool,
+}
+
+impl Timers {
+    fn remove(&mut self, at: u64, key: &Key) {
+        let timer = (at, key.clone());
+        self.urgent.remove(&timer);
+        self.background.remove(&timer);
+    }
+
+    fn next(&self) -> Option<u64> {
+        self.urgent.first().into_iter().chain(self.background.first()).map(|(at, _)| *at).min()
+    }
+
+    fn pop_due(&mut self, now: u64) -> Option<Key> {
+        let is_due = |timers: &BTreeSet<(u64, Key)>| timers.first().is_some_and(|(at, _)| *at <= now);
+        let takes_background = match (is_due(&self.urgent), is_due(&self.background)) {
+            (false, false) => return None,
+            (true, true) => self.background_is_next,
+            (_, is_background_due) => is_background_due,
+        };
+
+        self.background_is_next = !takes_background;
+        let timers = if takes_background { &mut self.background } else { &mut self.urgent };
+        timers.pop_first().map(|(_, key)| key)
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 enum Slot {
     /// Handed to the caller for a check.
@@ -110,7 +145,7 @@ pub(super) struct Queue {
     entries: HashMap<Key, Entry>,
     /// Ready keys by namespace and sequence number.
     ready: BTreeMap<(Box<str>, u64), Key>,
-    timers: BTreeSet<(u64, Key)>,
+    timers: Timers,
     last_ticket: u64,
     /// The namespace that had the last turn.
     served: Box<str>,
@@ -127,7 +162,7 @@ impl Queue {
             paused_until: 0,
             entries: HashMap::new(),
             ready: BTreeMap::new(),
-            timers: BTreeSet::new(),
+            timers: Timers::default(),
             last_ticket: 0,
             served: Box::default(),
             takes_newest: false,
@@ -161,7 +196,7 @@ impl Queue {
             Slot::InFlight => return,
             Slot::Ready(_) if is_stale => return,
             Slot::Ready(ticket) => drop(self.ready.remove(&(namespace.as_str().into(), ticket))),
-            Slot::Timer(at) => drop(self.timers.remove(&(at, key.clone()))),
+            Slot::Timer(at) => self.timers.remove(at, key),
             Slot::Checking => {}
         }
         self.depth = self.depth + usize::from(is_stale) - usize::from(entry.stale_since.is_some());
@@ -180,7 +215,9 @@ impl Queue {
         };
         if at > now {
             entry.slot = Slot::Timer(at);
-            self.timers.insert((at, key.clone()));
+            let is_background = matches!(action, Action::Later) && at - now == POLL_INTERVAL_US.1;
+            let timers = if is_background { &mut self.timers.background } else { &mut self.timers.urgent };
+            timers.insert((at, key.clone()));
         } else if is_stale {
             self.last_ticket += 1;
             entry.slot = Slot::Ready(self.last_ticket);
@@ -197,8 +234,8 @@ impl Queue {
             if let (Slot::Timer(at), None) = (entry.slot, entry.stale_since) {
                 // An overdue key keeps its turn.
                 let due = at.min(now);
-                self.timers.remove(&(at, key.clone()));
-                self.timers.insert((due, key.clone()));
+                self.timers.remove(at, key);
+                self.timers.urgent.insert((due, key.clone()));
                 entry.slot = Slot::Timer(due);
                 woken += 1;
             }
@@ -213,7 +250,7 @@ impl Queue {
 
     /// Returns when the next timer expires.
     pub(super) fn next_timer(&self) -> Option<u64> {
-        self.timers.first().map(|(at, _)| *at)
+        self.timers.next()
     }
 
     /// Replaces the limit across all keys.
@@ -223,8 +260,7 @@ impl Queue {
 
     /// Pops a key whose timer expired. The caller must [`Queue::schedule`] it.
     pub(super) fn due(&mut self, now: u64) -> Option<Key> {
-        self.timers.first().filter(|(at, _)| *at <= now)?;
-        let (_, key) = self.timers.pop_first()?;
+        let key = self.timers.pop_due(now)?;
         self.entries.get_mut(&key)?.slot = Slot::Checking;
         Some(key)
     }
@@ -333,6 +369,25 @@ mod tests {
     }
 
     #[test]
+    fn a_retry_and_a_new_object_take_turns_with_a_backlog_of_objects_that_have_waited_long() {
+        let later = Action::<()>::Later;
+        let mut queue = Queue::new(LIMITS);
+        for now in [0, 60 * SECOND] {
+            (0..1_000).for_each(|name| queue.schedule(&key("loud", name), &later, now));
+        }
+
+        let now = 100 * SECOND;
+        queue.schedule(&key("quiet", 0), &later, now);
+        queue.schedule(&key("quiet", 1), &WRITE, now);
+        let failed = queue.pop_ready(now).unwrap();
+        queue.failed(&failed, now);
+        queue.schedule(&failed, &WRITE, now);
+
+        let checks = [(); 4].map(|()| queue.due(now + SECOND).unwrap());
+        assert_eq!(checks, [key("quiet", 0), key("loud", 0), key("quiet", 1), key("loud", 1)]);
+    }
+
+    #[test]
     fn failed_writes_back_off_despite_new_changes() {
         let (mut queue, mut tries) = (Queue::new(LIMITS), Vec::new());
         for second in 0..200 {
@@ -387,7 +442,7 @@ mod tests {
                     flying.push(key);
                 }
             }
-            prop_assert!(stale.is_empty() && queue.entries.is_empty() && queue.timers.is_empty(), "{queue:?}");
+            prop_assert!(stale.is_empty() && queue.entries.is_empty() && queue.timers.next().is_none(), "{queue:?}");
         }
     }
 }

@@ -177,7 +177,7 @@ fn rounds_of_redirects_do_not_lengthen_the_attempt_at_a_frozen_leader() {
 #[test]
 fn a_hint_to_a_slow_candidate_is_followed_and_its_attempt_gets_longer() {
     let mut candidates = three();
-    for expected_ms in [1_000, 2_000, 4_000, 4_000] {
+    for expected_ms in [1_000, 2_000, 4_000, 8_000, 16_000, 16_000] {
         let began = candidates.due();
         let attempt = candidates.next(began).unwrap();
         assert_eq!((attempt.address, attempt.connect_ms), (address(0), expected_ms));

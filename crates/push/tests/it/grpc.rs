@@ -538,8 +538,8 @@ async fn stalled(
     socket.bind(([127, 0, 0, source], 0).into())?;
     let mut tcp = socket.connect(to).await?;
     let config = Arc::new(tls::client(&controller.ca_bundle(), None).unwrap());
-    let (name, mut hello) = (rustls_pki_types::ServerName::try_from(CONTROLLER_NAME).unwrap(), Vec::new());
-    rustls::ClientConnection::new(Arc::clone(&config), name.clone()).unwrap().write_tls(&mut hello)?;
+    let name = rustls_pki_types::ServerName::try_from(CONTROLLER_NAME).unwrap();
+    let hello = client_hello(controller);
     match stall {
         Stall::Silent => {}
         Stall::InClientHello => tcp.write_all(&hello[..hello.len() / 2]).await?,
@@ -653,6 +653,42 @@ fn connections_leave_a_part_of_the_open_files_unused() {
         assert!(limits.connections + 2 * limits.unauthenticated <= open_files * 19 / 20);
     }
     assert_eq!(Limits::for_open_files(1 << 20).connections, Limits::default().connections);
+}
+
+#[tokio::test]
+async fn a_burst_of_handshakes_begins_a_few_at_a_time() {
+    let controller = Controller::start(&[]).await;
+    let mut others = Vec::new();
+    for _ in 0..300 {
+        others.push(tokio::net::TcpStream::connect(controller.push).await.unwrap().into_std().unwrap());
+    }
+    let _all_are_accepted = stalled(&controller, controller.push, 1, Stall::AfterHandshake).await.unwrap();
+
+    // The controller runs on this thread, so it finds all of these at once.
+    let hello = client_hello(&controller);
+    others.iter().for_each(|mut tcp| std::io::Write::write_all(&mut tcp, &hello).unwrap());
+    let has_response = |tcp: &&std::net::TcpStream| tcp.peek(&mut [0]).is_ok();
+    let responses = || others.iter().filter(has_response).count();
+
+    // Each yield lets the runtime poll for events, and so lets other handshakes continue.
+    let mut most_at_once = 0;
+    within("all get a response", async {
+        while responses() < others.len() {
+            let before = responses();
+            tokio::task::yield_now().await;
+            most_at_once = most_at_once.max(responses() - before);
+        }
+    })
+    .await;
+    assert!(most_at_once <= 16, "{most_at_once} handshakes began at once");
+}
+
+fn client_hello(controller: &Controller) -> Vec<u8> {
+    let config = Arc::new(tls::client(&controller.ca_bundle(), None).unwrap());
+    let name = rustls_pki_types::ServerName::try_from(CONTROLLER_NAME).unwrap();
+    let mut hello = Vec::new();
+    rustls::ClientConnection::new(config, name).unwrap().write_tls(&mut hello).unwrap();
+    hello
 }
 
 #[tokio::test]

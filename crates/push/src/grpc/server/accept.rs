@@ -91,6 +91,9 @@ const ABORT_CHECK_INTERVAL: u32 = 16;
 /// Maximum bytes that a client may send during the handshake, which bounds its buffer. An agent needs about 2 KiB.
 const HANDSHAKE_BYTES: u64 = 8 * 1024;
 
+/// The handshakes that begin between two polls of the runtime for I/O events. See [`Acceptor::wait_for_turn`].
+const HANDSHAKES_PER_POLL: usize = 4;
+
 /// A TCP connection that reads only a limited number of bytes.
 type LimitedTcp = Join<Take<OwnedReadHalf>, OwnedWriteHalf>;
 
@@ -247,9 +250,14 @@ pub(super) async fn accept(
     ready: mpsc::Sender<io::Result<Connection>>,
 ) {
     let mut pool = Pool::new(limits.unauthenticated);
-    let permits = Arc::new(Semaphore::new(limits.connections));
-    let acceptor =
-        Arc::new(Acceptor { tls, limits, permits, sources: Sources::default(), last_warning: LastWarning::default() });
+    let acceptor = Arc::new(Acceptor {
+        tls,
+        permits: Arc::new(Semaphore::new(limits.connections)),
+        limits,
+        turns: Semaphore::new(HANDSHAKES_PER_POLL),
+        sources: Sources::default(),
+        last_warning: LastWarning::default(),
+    });
     let mut handshakes = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -289,6 +297,7 @@ struct Acceptor {
     tls: TlsSlot,
     limits: Limits,
     permits: Arc<Semaphore>,
+    turns: Semaphore,
     sources: Sources,
     last_warning: LastWarning,
 }
@@ -300,9 +309,7 @@ impl Acceptor {
         let verified = io.get_ref().1.peer_certificates().and_then(|chain| verified(chain));
         let entry = slot.entry.clone();
         let (abort, permit) = if verified.is_some() {
-            let total = Arc::clone(&self.permits).try_acquire_owned().ok()?;
-            let source = self.sources.take(address.ip(), self.limits.per_source)?;
-            (AbortHandle::default(), Permit::Agent { _total: total, _source: source })
+            (AbortHandle::default(), self.agent_permit(address)?)
         } else {
             (slot.abort.clone(), Permit::Unauthenticated { _slot: slot })
         };
@@ -310,7 +317,39 @@ impl Acceptor {
         Some(Connection { io, peer, polls: 0, _permit: permit })
     }
 
+    fn agent_permit(&self, address: SocketAddr) -> Option<Permit> {
+        let total = Arc::clone(&self.permits).try_acquire_owned().ok();
+        let source = self.sources.take(address.ip(), self.limits.per_source);
+        let (Some(total), Some(source)) = (total, source) else {
+            tracing::warn!(
+                %address,
+                limit = self.limits.connections,
+                limit_per_address = self.limits.per_source,
+                repeats = true,
+                "too many agent connections; check RLIMIT_NOFILE and --agents-per-address"
+            );
+            return None;
+        };
+        Some(Permit::Agent { _total: total, _source: source })
+    }
+
+    /// Lets handshakes that have begun finish before many more begin. If thousands advanced together on a busy
+    /// controller, all would time out in their last step, and again after each retry.
+    ///
+    /// No client can keep a turn, because it does not span any I/O.
+    async fn wait_for_turn(&self, accepted: Instant) {
+        let turn = self.turns.acquire().await;
+
+        // The client would time out before the end. If the connection were closed instead, it would retry sooner.
+        if accepted.elapsed() > self.limits.handshake * 3 / 4 {
+            drop(turn);
+            return std::future::pending().await;
+        }
+        tokio::task::yield_now().await;
+    }
+
     async fn handshake(&self, tcp: TcpStream, address: SocketAddr, entry: &Entry) -> Option<TlsStream<LimitedTcp>> {
+        let accepted = Instant::now();
         let handshake = async {
             tcp.set_nodelay(true)?;
             let (reader, writer) = tcp.into_split();
@@ -318,6 +357,7 @@ impl Acceptor {
 
             let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), limited).await?;
             entry.set_stage(Stage::Tls);
+            self.wait_for_turn(accepted).await;
             let mut io = hello.into_stream(self.tls.load_full()).await?;
             io.get_mut().0.reader_mut().set_limit(u64::MAX);
             io::Result::Ok(io)
