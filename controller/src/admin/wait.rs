@@ -341,7 +341,7 @@ fn lag_reason(agent: &Agent, target: &Target, published: Version) -> Option<Stri
         let rejection = agent.refused.as_ref().map_or(String::new(), |r| format!(" (rejected: {})", r.message));
         return Some(format!("the proxy runs {applied} of {}{rejection}", target.version));
     }
-    (agent.member_version < target.member_version).then(|| "the proxy does not have every member set yet".to_owned())
+    (agent.member_version < target.member_version).then(|| "the proxy does not have the newest endpoints".to_owned())
 }
 
 /// Describes a needed listener that the agent's proxy is still trying to open.

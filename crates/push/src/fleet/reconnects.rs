@@ -4,9 +4,9 @@
 //! failover, the others would then complete their handshakes ever more slowly, and get no changes at all meanwhile.
 
 /// How long one agent that reconnects defers member updates. Its handshake takes a small part of this.
-const DEFER_MS: u64 = 25;
+const DEFER_MS: u64 = 50;
 /// How long member updates remain deferred after the last of many agents has reconnected.
-const MAX_DEFER_MS: u64 = 250;
+const MAX_DEFER_MS: u64 = 500;
 
 /// The recent reconnects of a fleet. Times are milliseconds of the sessions' clock.
 #[derive(Debug, Default)]

@@ -395,7 +395,7 @@ fn sessions_share_a_huge_set_while_they_send_it() {
 }
 
 #[test]
-fn one_reconnect_defers_a_change_by_25_ms_and_a_new_pod_not_at_all() {
+fn one_reconnect_defers_a_change_by_50_ms_and_a_new_pod_not_at_all() {
     let mut fleet = fleet();
     let mut pair = Pair::new(&mut fleet);
     let volume = Pair::new(&mut fleet).volume;
@@ -405,9 +405,9 @@ fn one_reconnect_defers_a_change_by_25_ms_and_a_new_pod_not_at_all() {
     Pair::connect(&mut fleet, volume);
     fleet.publish(endpoint(0, 2));
     assert_eq!(pair.send(&mut fleet), []);
-    assert_eq!((pair.server.deadline(), pair.server.interest().members), (Some(25), false));
+    assert_eq!((pair.server.deadline(), pair.server.interest().members), (Some(50), false));
 
-    pair.now = 25;
+    pair.now = 50;
     assert_eq!(pair.settle(&mut fleet), (1, 1));
     assert!(pair.server.interest().members);
 }
@@ -432,7 +432,7 @@ fn during_endless_reconnects_changes_go_with_each_heartbeat_however_late_the_tim
             }
         }
 
-        pair.now += 250;
+        pair.now += 500;
         fleet.publish(endpoint(0, 1));
         assert_eq!(pair.settle(&mut fleet), (1, 1), "changes are sent at once again");
     }

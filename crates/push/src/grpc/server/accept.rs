@@ -91,8 +91,9 @@ const ABORT_CHECK_INTERVAL: u32 = 16;
 /// Maximum bytes that a client may send during the handshake, which bounds its buffer. An agent needs about 2 KiB.
 const HANDSHAKE_BYTES: u64 = 8 * 1024;
 
-/// The handshakes that begin between two polls of the runtime for I/O events. See [`Acceptor::wait_for_turn`].
-const HANDSHAKES_PER_POLL: usize = 4;
+/// The handshakes that begin between two polls of the runtime for I/O events. Each needs about four of the
+/// [`crate::grpc::IO_EVENTS_PER_TICK`]. See [`Acceptor::wait_for_turn`].
+const HANDSHAKES_PER_POLL: usize = 8;
 
 /// A TCP connection that reads only a limited number of bytes.
 type LimitedTcp = Join<Take<OwnedReadHalf>, OwnedWriteHalf>;
