@@ -165,8 +165,12 @@ impl<'a> Driver<'a> {
             (changed, unchanged.map(key).collect::<Vec<_>>())
         });
 
-        changed.iter().chain(&unchanged).for_each(|key| self.queue.touched(key));
-        changed.iter().for_each(|key| self.check(key));
+        for key in changed.iter().chain(&unchanged) {
+            self.queue.touched(key);
+        }
+        for key in &changed {
+            self.check(key);
+        }
         self.check_unchanged(&unchanged);
         changed.len() == CHUNK || unchanged.len() == CHUNK
     }
@@ -174,7 +178,10 @@ impl<'a> Driver<'a> {
     /// Checks objects, and takes the time from the budget.
     fn check_unchanged(&mut self, keys: &[Key]) {
         let began_us = self.writer.report.now_us();
-        keys.iter().for_each(|key| self.check(key));
+        for key in keys {
+            self.check(key);
+        }
+
         let elapsed_us = self.writer.report.now_us().saturating_sub(began_us);
         self.budget.take(elapsed_us.min(MAX_CHUNK_US), CHECK_TIME, began_us);
     }

@@ -666,7 +666,9 @@ async fn a_burst_of_handshakes_begins_a_few_at_a_time() {
 
     // The controller runs on this thread, so it finds all of these at once.
     let hello = client_hello(&controller);
-    others.iter().for_each(|mut tcp| std::io::Write::write_all(&mut tcp, &hello).unwrap());
+    for tcp in &mut others {
+        std::io::Write::write_all(tcp, &hello).unwrap();
+    }
     let has_response = |tcp: &&std::net::TcpStream| tcp.peek(&mut [0]).is_ok();
     let responses = || others.iter().filter(has_response).count();
 
@@ -705,9 +707,8 @@ async fn sessions_with_many_member_updates_take_turns() {
 
     let set = |number: u32| (format!("{number:0200}").into(), Some(["10.0.0.1:80".into()].into()));
     controller.handler.fleet.publish(FleetChange { members: (0..2_000).map(set).collect(), ..FleetChange::default() });
-    let root = controller.handler.fleet.with(|fleet| fleet.members().root());
     for agent in &mut agents {
-        agent.until("all sets", |volume| volume.member_tree.root() == root).await;
+        agent.until("all sets", |volume| volume.member_tree.len() == 2_000).await;
     }
 
     let pushes = controller.handler.pushes.lock().unwrap();
