@@ -3,7 +3,7 @@
 //! After a failover, each of thousands of sessions reads the updates of thousands of sets. In the sets' own caches they
 //! are scattered over the heap, and cache misses then take most of the leader's CPU time.
 
-use super::{EncodedUpdate, UpdateSize};
+use super::{EncodedUpdate, MemberSet, MemberSets, UpdateBuffer, UpdateSize};
 
 /// The largest update that is kept, in bytes.
 const MAX_UPDATE: usize = 512;
@@ -12,11 +12,11 @@ const MAX_BYTES: usize = 4 << 20;
 
 /// Identifies an update to the current state of a set.
 #[derive(Clone, Copy)]
-pub(super) struct Key {
-    pub(super) id: u32,
+struct Key {
+    id: u32,
     /// Whether it is for an agent that has the previous state, rather than an unknown one.
-    pub(super) from_previous: bool,
-    pub(super) named: bool,
+    from_previous: bool,
+    named: bool,
 }
 
 impl Key {
@@ -42,7 +42,7 @@ pub(super) struct SmallUpdates {
 }
 
 impl SmallUpdates {
-    pub(super) fn get(&self, key: Key) -> Option<(&[u8], UpdateSize)> {
+    fn get(&self, key: Key) -> Option<(&[u8], UpdateSize)> {
         let entry = self.entries.get(key.id as usize)?[key.variant()];
         if entry.length == 0 {
             return None;
@@ -52,7 +52,7 @@ impl SmallUpdates {
     }
 
     /// Keeps an update if it is small. `sets` is the number of set IDs. When there is no room, all others are dropped.
-    pub(super) fn insert(&mut self, key: Key, update: &EncodedUpdate, sets: usize) {
+    fn insert(&mut self, key: Key, update: &EncodedUpdate, sets: usize) {
         let length = update.bytes.len();
         let Ok(items) = u8::try_from(update.size.items) else { return };
         if length > MAX_UPDATE {
@@ -74,6 +74,56 @@ impl SmallUpdates {
     pub(super) fn remove(&mut self, id: usize) {
         if let Some(entries) = self.entries.get_mut(id) {
             *entries = Default::default();
+        }
+    }
+}
+
+impl MemberSets {
+    /// Appends the result of [`MemberSet::encode_update`] to `buffer`. Returns `false` if the set is too large.
+    pub fn append_update(&self, set: &MemberSet, from: Option<u64>, named: bool, buffer: &mut UpdateBuffer) -> bool {
+        let mut small = self.small_updates.borrow_mut();
+        let is_common = from.is_none() || from == set.previous;
+        let key = is_common.then_some(Key { id: set.id, from_previous: from.is_some(), named });
+        if let Some((bytes, size)) = key.and_then(|key| small.get(key)) {
+            buffer.copy(bytes, size);
+            return true;
+        }
+
+        let Some(update) = set.encode_update(from, named) else { return false };
+        if let Some(key) = key {
+            small.insert(key, &update, self.sets.len());
+        }
+        buffer.share(update.bytes, update.size);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::limits::Sizes;
+
+    #[test]
+    fn a_copied_update_equals_the_encoded_one_while_sets_change_grow_and_reuse_ids() {
+        let mut sets = MemberSets { sizes: Sizes { tombstones: 1, ..Sizes::default() }, ..MemberSets::default() };
+        for step in 0..300_u64 {
+            let members = (step % 3..step % 47).map(|n| Arc::from(format!("10.0.0.{n}:80")));
+            sets.set((step % 7).to_string().into(), (step % 5 > 0).then(|| members.collect()), 1);
+
+            for (_, set) in sets.iter() {
+                let bases = set.earlier_versions().map(Some).chain([None]);
+                for (from, named) in bases.flat_map(|from| [(from, false), (from, true)]) {
+                    let mut buffer = UpdateBuffer::default();
+                    assert!(sets.append_update(set, from, named, &mut buffer));
+                    assert!(sets.append_update(set, from, named, &mut buffer));
+
+                    let update = set.encode_update(from, named).unwrap();
+                    assert_eq!(buffer.part(0..buffer.bytes()), update.bytes.repeat(2));
+                    assert_eq!(buffer.size().items, 2 * update.size.items);
+                }
+            }
         }
     }
 }

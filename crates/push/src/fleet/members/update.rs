@@ -7,8 +7,7 @@ use prost::Message as _;
 use proto::v1::members::Content;
 use proto::v1::{Members, MembersDelta, MembersFull};
 
-use super::small_updates::Key;
-use super::{MemberSet, MemberSets, SetDelta, UpdateBuffer};
+use super::{MemberSet, SetDelta};
 use crate::{Prefix, wire};
 
 /// What member updates contain, for telemetry.
@@ -96,52 +95,10 @@ impl MemberSet {
     }
 }
 
-impl MemberSets {
-    /// Appends the result of [`MemberSet::encode_update`] to `buffer`. Returns `false` if the set is too large.
-    pub fn append_update(&self, set: &MemberSet, from: Option<u64>, named: bool, buffer: &mut UpdateBuffer) -> bool {
-        let mut small = self.small_updates.borrow_mut();
-        let is_common = from.is_none() || from == set.previous;
-        let key = is_common.then_some(Key { id: set.id, from_previous: from.is_some(), named });
-        if let Some((bytes, size)) = key.and_then(|key| small.get(key)) {
-            buffer.copy(bytes, size);
-            return true;
-        }
-
-        let Some(update) = set.encode_update(from, named) else { return false };
-        if let Some(key) = key {
-            small.insert(key, &update, self.sets.len());
-        }
-        buffer.share(update.bytes, update.size);
-        true
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::Sizes;
-
-    #[test]
-    fn a_copied_update_equals_the_encoded_one_while_sets_change_grow_and_reuse_ids() {
-        let mut sets = MemberSets { sizes: Sizes { tombstones: 1, ..Sizes::default() }, ..MemberSets::default() };
-        for step in 0..300_u64 {
-            let members = (step % 3..step % 47).map(|n| Arc::from(format!("10.0.0.{n}:80")));
-            sets.set((step % 7).to_string().into(), (step % 5 > 0).then(|| members.collect()), 1);
-
-            for (_, set) in sets.iter() {
-                let bases = set.earlier_versions().map(Some).chain([None]);
-                for (from, named) in bases.flat_map(|from| [(from, false), (from, true)]) {
-                    let mut buffer = UpdateBuffer::default();
-                    assert!(sets.append_update(set, from, named, &mut buffer));
-                    assert!(sets.append_update(set, from, named, &mut buffer));
-
-                    let update = set.update(from, named);
-                    assert_eq!(buffer.part(0..buffer.bytes()), update.encode_length_delimited_to_vec().repeat(2));
-                    assert_eq!(buffer.size().items, 2 * UpdateSize::of(&update).items);
-                }
-            }
-        }
-    }
+    use crate::fleet::MemberSets;
 
     #[test]
     fn each_distinct_update_is_encoded_once_whatever_an_agent_has_missed() {
