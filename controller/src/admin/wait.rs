@@ -376,7 +376,7 @@ mod tests {
         let cases: [(Agent, &str); 3] = [
             (Agent { applied: Some(Version::new(3, 6)), ..live() }, "the proxy runs 3.6 of 3.7"),
             (Agent { applied: Some(Version::new(2, 9)), ..live() }, "the proxy runs 2.9 of 3.7"),
-            (Agent { member_version: 3, ..live() }, "member set"),
+            (Agent { member_version: 3, ..live() }, "newest endpoints"),
         ];
         for (agent, expected) in cases {
             let why = lag_reason(&agent, &target(), Version::new(3, 7)).unwrap();

@@ -224,7 +224,7 @@ async fn absent_agents_and_members_and_restarts_count_as_lagging() {
     controller.write_manifest("web.yaml", &endpoints);
     let (code, response) = controller.wait(&["replica-0"], 500).await;
     assert_eq!(code, 408, "{response}");
-    assert!(response["lagging"][0]["why"].as_str().unwrap().contains("member set"), "{response}");
+    assert!(response["lagging"][0]["why"].as_str().unwrap().contains("newest endpoints"), "{response}");
     assert_eq!(controller.apply("replica-0", Vec::new()), version, "an endpoint makes no generation");
     assert_eq!(controller.wait(&["replica-0"], 10_000).await.0, 200);
     let status = controller.status().await;
