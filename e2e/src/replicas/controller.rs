@@ -185,7 +185,14 @@ impl Replica {
 
     /// Returns the last log lines.
     pub fn logs(&self) -> String {
-        format!("controller {}:\n{}", self.number, tail(&self.log(), 25))
+        format!("controller {} ({}):\n{}", self.number, self.state().unwrap_or_default(), tail(&self.log(), 25))
+    }
+
+    /// Tells a process that is stopped or has exited from one that hangs (proc_pid_stat(5)).
+    fn state(&self) -> Option<String> {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.process().ok()?)).ok()?;
+        let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+        Some(format!("state {}, wait status {}", fields.next()?, fields.last()?))
     }
 
     /// Returns the sum of the series of metric `name` that contain `labels`.
