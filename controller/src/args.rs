@@ -151,9 +151,6 @@ pub struct ReplicaArgs {
     /// The port for push streams.
     #[arg(long, value_name = "PORT", default_value_t = 9444)]
     pub push_port: u16,
-    /// The maximum number of agents from one IP address. Raise it if more than that connect through one NAT gateway.
-    #[arg(long, value_name = "N", default_value_t = push::grpc::server::accept::Limits::default().per_source)]
-    pub agents_per_address: usize,
     /// The address to which followers redirect agents while this replica is the leader [default: --listen].
     #[arg(long, value_name = "HOST")]
     pub advertise: Option<String>,

@@ -181,8 +181,7 @@ impl Service {
         let status_server = status.map(|listener| admin::serve_status(listener, args.supervised, api.clone()));
         let tenant_server = tenants.map(|listener| admin::tenant::serve(listener, &ca, api.clone()));
         let stop = CancellationToken::new();
-        let per_source = args.replica.agents_per_address;
-        let limits = accept::Limits { per_source, ..accept::Limits::for_open_files(raise_open_file_limit()) };
+        let limits = accept::Limits::for_open_files(raise_open_file_limit());
         let enrollment = enroll::serve(
             enroll_listener,
             Arc::clone(&enroll_tls),

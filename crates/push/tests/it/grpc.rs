@@ -22,7 +22,7 @@ use push::grpc::server::{self, SessionHandler, Welcome};
 use push::grpc::tls::{self, CONTROLLER_NAME, TlsSlot};
 use push::grpc::{SharedFleet, enroll};
 use push::server_session::measure::Push;
-use push::server_session::{Event, Role};
+use push::server_session::{Close, Event, Role};
 use rustls_pki_types::CertificateDer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket};
@@ -54,7 +54,11 @@ impl SessionHandler for TestHandler {
 
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<()>> {
         let welcome = || Welcome { fleet: self.fleet.clone(), name: agent.uid.clone(), context: () };
-        (agent.fleet == FleetId::new("scalws", "default")).then(welcome)
+        self.is_authorized(agent).then(welcome)
+    }
+
+    fn is_authorized(&self, agent: &AgentIdentity) -> bool {
+        [FleetId::new("scalws", "default"), FleetId::new("tenant", "gateway")].contains(&agent.fleet)
     }
 
     fn role(&self) -> watch::Receiver<Role> {
@@ -162,6 +166,11 @@ impl Controller {
 
     fn good(&self, uid: &str) -> Credentials {
         self.credentials(&self.ca.load(), &agent(uid), SystemTime::now())
+    }
+
+    fn of_tenant(&self, fleet: &str, uid: &str) -> Credentials {
+        let agent = AgentIdentity::new(FleetId::new("tenant", fleet), "replica-0", uid).unwrap();
+        self.credentials(&self.ca.load(), &agent, SystemTime::now())
     }
 
     fn publish(&self, name: &str, body: &str) -> push::fleet::Published {
@@ -563,7 +572,7 @@ async fn stalled(
 /// Floods both ports with four times the limit, then checks that agents enroll, connect and stay connected.
 async fn agents_are_served_during(stall: Stall, source: fn(u8) -> u8) {
     let (unauthenticated, handshake) = (8, Duration::from_secs(3600));
-    let limits = Limits { connections: 2, per_source: 2, unauthenticated, handshake };
+    let limits = Limits { connections: 2, unauthenticated, handshake };
     let controller = Controller::start_with(&["token"], limits).await;
     let mut connected = TestAgent::connect(&controller, &controller.good("uid-0")).await;
     let mut flood = Vec::new();
@@ -769,23 +778,54 @@ async fn the_tls_handshake_and_the_stream_each_have_a_timeout() {
     assert!(began.elapsed() >= Duration::from_secs(5));
 }
 
+/// Connects with a certificate and waits for the controller's HTTP/2 settings, but opens no stream.
+async fn idle_connection(controller: &Controller, own: &Credentials) -> impl tokio::io::AsyncRead + use<> {
+    let config = Arc::new(tls::client(&own.ca_bundle, Some((&own.chain, &own.key))).unwrap());
+    let name = rustls_pki_types::ServerName::try_from(CONTROLLER_NAME).unwrap();
+    let tcp = tokio::net::TcpStream::connect(controller.push).await.unwrap();
+    let mut connection = tokio_rustls::TlsConnector::from(config).connect(name, tcp).await.unwrap();
+    within("the settings", connection.read_u8()).await.unwrap();
+    connection
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn authenticated_connections_of_one_source_are_bounded() {
-    let limits = Limits { per_source: 2, ..Limits::default() };
-    let controller = Controller::start_with(&[], limits).await;
+async fn neither_one_pod_nor_many_revoked_ones_fill_the_listener() {
+    let controller = Controller::start_with(&[], Limits { connections: 3, ..Limits::default() }).await;
     controller.publish("a", "1");
-    let _first = TestAgent::connect(&controller, &controller.good("uid-1")).await;
-    let second = TestAgent::connect(&controller, &controller.good("uid-2")).await;
-    let third = client::connect(&controller.push.to_string(), &controller.good("uid-3")).await;
-    assert!(third.is_err());
-    // Closing a connection frees its permit.
-    drop(second);
-    within("a free permit", async {
-        while client::connect(&controller.push.to_string(), &controller.good("uid-3")).await.is_err() {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    let mut idle = Vec::new();
+    for number in 0..10 {
+        idle.push(idle_connection(&controller, &controller.of_tenant("gateway", "hostile")).await);
+        idle.push(idle_connection(&controller, &controller.of_tenant("deleted", &format!("uid-{number}"))).await);
+    }
+
+    let mut neighbor = TestAgent::connect(&controller, &controller.of_tenant("gateway", "honest")).await;
+    neighbor.until("the configuration", |volume| volume.applied.is_some()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_namespace_may_fill_the_listener_until_another_needs_its_share() {
+    let controller = Controller::start_with(&[], Limits { connections: 4, ..Limits::default() }).await;
+    controller.publish("a", "1");
+    let is_refused = async |credentials| client::connect(&controller.push.to_string(), &credentials).await.is_err();
+    let mut agents = Vec::new();
+    for uid in ["t-1", "t-2", "t-3", "t-4"] {
+        agents.push(TestAgent::connect(&controller, &controller.of_tenant("gateway", uid)).await);
+    }
+    assert!(is_refused(controller.of_tenant("gateway", "t-5")).await);
+
+    for uid in ["uid-1", "uid-2"] {
+        agents.push(TestAgent::connect(&controller, &controller.good(uid)).await);
+    }
+    controller.event("an eviction", |event| *event == Event::Closed(Close::Gone)).await;
+    assert!(is_refused(controller.good("uid-3")).await);
+    assert!(is_refused(controller.of_tenant("gateway", "t-1")).await);
+
+    let published = controller.publish("a", "2");
+    let served = agents[2..].iter_mut().map(|it| it.until("the change", |it| it.applied == Some(published.version)));
+    futures_util::future::join_all(served).await;
+
+    drop(agents.pop());
+    within("a free place", async { while is_refused(controller.of_tenant("gateway", "t-1")).await {} }).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,7 @@
 //! Accepts TCP connections, completes the TLS handshake and extracts the client's identity.
 
-use std::collections::HashMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -14,12 +13,13 @@ use rustls_pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, Join, ReadBuf, Take};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use super::authenticated::{AgentConnections, AgentSlot};
 pub use super::signal::AbortHandle;
 use super::unauthenticated::{Entry, Pool, Slot, Stage};
 use crate::grpc::tls::{self, TlsSlot};
@@ -29,12 +29,10 @@ use pki::AgentIdentity;
 /// Connection limits of a listener.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Maximum concurrent connections with an agent's certificate. Further ones are closed after the handshake.
+    /// Maximum concurrent connections of authorized agents. At the limit, namespaces get equal shares.
     pub connections: usize,
-    /// The same limit per source IP address.
-    pub per_source: usize,
-    /// Maximum concurrent connections without an agent's certificate, in addition to one for each expected agent that
-    /// is not connected. A further one evicts one of them.
+    /// Maximum number of other connections, in addition to one for each expected agent that is not connected. A further
+    /// one evicts one of them.
     pub unauthenticated: usize,
     /// Timeout for the TLS handshake.
     pub handshake: Duration,
@@ -42,12 +40,7 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits {
-            connections: 16_384,
-            per_source: 1_024,
-            unauthenticated: 2_048,
-            handshake: Duration::from_millis(limits::CONNECT_MS),
-        }
+        Limits { connections: 16_384, unauthenticated: 2_048, handshake: Duration::from_millis(limits::CONNECT_MS) }
     }
 }
 
@@ -101,7 +94,7 @@ type LimitedTcp = Join<Take<OwnedReadHalf>, OwnedWriteHalf>;
 /// The limit that a connection counts against until it is dropped.
 enum Permit {
     Unauthenticated { _slot: Slot },
-    Agent { _total: OwnedSemaphorePermit, _source: SourcePermit },
+    Agent { _slot: AgentSlot },
 }
 
 /// An established TLS connection.
@@ -177,39 +170,6 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// Counts the connections of each source.
-#[derive(Clone, Default)]
-struct Sources(Arc<Mutex<HashMap<IpAddr, usize>>>);
-
-impl Sources {
-    fn take(&self, source: IpAddr, limit: usize) -> Option<SourcePermit> {
-        let mut counts = self.0.lock();
-        let count = counts.entry(source).or_default();
-        if *count >= limit {
-            return None;
-        }
-        *count += 1;
-        Some(SourcePermit { sources: self.clone(), source })
-    }
-}
-
-struct SourcePermit {
-    sources: Sources,
-    source: IpAddr,
-}
-
-impl Drop for SourcePermit {
-    fn drop(&mut self) {
-        let mut counts = self.sources.0.lock();
-        if let Some(count) = counts.get_mut(&self.source) {
-            *count -= 1;
-            if *count == 0 {
-                counts.remove(&self.source);
-            }
-        }
-    }
-}
-
 /// Minimum interval between clock skew warnings, which unauthenticated clients can trigger.
 const WARN_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -248,15 +208,16 @@ pub(super) async fn accept(
     tls: TlsSlot,
     limits: Limits,
     expected_agents: impl Fn() -> usize,
+    is_authorized: impl Fn(&AgentIdentity) -> bool + Send + Sync + 'static,
     ready: mpsc::Sender<io::Result<Connection>>,
 ) {
     let mut pool = Pool::new(limits.unauthenticated);
     let acceptor = Arc::new(Acceptor {
         tls,
-        permits: Arc::new(Semaphore::new(limits.connections)),
+        agents: AgentConnections::new(limits.connections),
         limits,
         turns: Semaphore::new(HANDSHAKES_PER_POLL),
-        sources: Sources::default(),
+        is_authorized: Box::new(is_authorized),
         last_warning: LastWarning::default(),
     });
     let mut handshakes = JoinSet::new();
@@ -277,8 +238,7 @@ pub(super) async fn accept(
         };
 
         // After a failover, all agents are in their handshake at once, and must not evict each other.
-        let connected = acceptor.limits.connections - acceptor.permits.available_permits();
-        let absent = expected_agents().min(acceptor.limits.connections).saturating_sub(connected);
+        let absent = expected_agents().min(acceptor.limits.connections).saturating_sub(acceptor.agents.len());
         pool.resize(acceptor.limits.unauthenticated + absent).await;
 
         let slot = pool.admit(address.ip()).await;
@@ -297,20 +257,25 @@ pub(super) async fn accept(
 struct Acceptor {
     tls: TlsSlot,
     limits: Limits,
-    permits: Arc<Semaphore>,
+    agents: AgentConnections,
     turns: Semaphore,
-    sources: Sources,
+    is_authorized: Box<dyn Fn(&AgentIdentity) -> bool + Send + Sync>,
     last_warning: LastWarning,
 }
 
 impl Acceptor {
-    /// Completes the handshake. A connection with an agent's certificate gives up its `slot` and cannot be evicted.
+    /// Completes the handshake. An authorized agent gives up its `slot`, so that no flood can evict it.
     async fn establish(&self, tcp: TcpStream, address: SocketAddr, slot: Slot) -> Option<Connection> {
         let io = slot.unless_evicted(self.handshake(tcp, address, &slot.entry)).await??;
         let verified = io.get_ref().1.peer_certificates().and_then(|chain| verified(chain));
         let entry = slot.entry.clone();
-        let (abort, permit) = if verified.is_some() {
-            (AbortHandle::default(), self.agent_permit(address)?)
+
+        // The certificate of a deleted pod stays valid for hours, so a tenant can collect any number of them.
+        let (abort, permit) = if let Some(ClientCertificate { identity, .. }) = &verified
+            && (self.is_authorized)(identity)
+        {
+            let slot = self.admit_agent(identity)?;
+            (slot.abort.clone(), Permit::Agent { _slot: slot })
         } else {
             (slot.abort.clone(), Permit::Unauthenticated { _slot: slot })
         };
@@ -318,20 +283,17 @@ impl Acceptor {
         Some(Connection { io, peer, polls: 0, _permit: permit })
     }
 
-    fn agent_permit(&self, address: SocketAddr) -> Option<Permit> {
-        let total = Arc::clone(&self.permits).try_acquire_owned().ok();
-        let source = self.sources.take(address.ip(), self.limits.per_source);
-        let (Some(total), Some(source)) = (total, source) else {
+    fn admit_agent(&self, agent: &AgentIdentity) -> Option<AgentSlot> {
+        let slot = self.agents.admit(agent);
+        if slot.is_none() {
             tracing::warn!(
-                %address,
+                fleet = %agent.fleet,
                 limit = self.limits.connections,
-                limit_per_address = self.limits.per_source,
                 repeats = true,
-                "too many agent connections; check RLIMIT_NOFILE and --agents-per-address"
+                "too many agent connections; check RLIMIT_NOFILE"
             );
-            return None;
-        };
-        Some(Permit::Agent { _total: total, _source: source })
+        }
+        slot
     }
 
     /// Lets handshakes that have begun finish before many more begin. If thousands advanced together on a busy

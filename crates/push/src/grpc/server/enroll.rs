@@ -67,7 +67,7 @@ pub async fn serve<R: Authenticator>(
         .serve_with_incoming(ReceiverStream::new(connections));
     tokio::select! {
         served = server => Ok(served?),
-        () = accept(listener, tls, limits, || 0, ready) => Ok(()),
+        () = accept(listener, tls, limits, || 0, |_| false, ready) => Ok(()),
         () = shutdown => Ok(()),
     }
 }

@@ -29,7 +29,8 @@ pub trait SessionHandler: Send + Sync + 'static {
     /// Authorizes an authenticated agent. Returns `None` to deny it, for example if its fleet or pod does not exist.
     fn admit(&self, agent: &AgentIdentity) -> Option<Welcome<Self::Context>>;
 
-    /// Returns whether an admitted agent is still authorized. Called every 2 s; `false` closes the session.
+    /// Returns whether an agent is authorized. Called after its handshake, and then every 2 s; `false` closes its
+    /// session.
     fn is_authorized(&self, agent: &AgentIdentity) -> bool {
         let _ = agent;
         true

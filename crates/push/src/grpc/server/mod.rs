@@ -2,6 +2,7 @@
 
 pub mod accept;
 mod auth_layer;
+mod authenticated;
 mod driver;
 pub mod enroll;
 mod handler;
@@ -71,6 +72,8 @@ pub async fn serve<H: SessionHandler>(
         read_delay: Default::default(),
         started: Instant::now(),
     });
+    let handler = Arc::clone(&shared.handler);
+    let is_authorized = move |agent: &_| handler.is_authorized(agent);
     let (ready, mut connections) = mpsc::channel(64);
     let spawn = async {
         while let Some(Ok(connection)) = connections.recv().await {
@@ -78,7 +81,7 @@ pub async fn serve<H: SessionHandler>(
         }
     };
     tokio::select! {
-        () = accept(listener, tls, limits, || shared.handler.expected_agents(), ready) => Ok(()),
+        () = accept(listener, tls, limits, || shared.handler.expected_agents(), is_authorized, ready) => Ok(()),
         () = spawn => Ok(()),
         () = shutdown => Ok(()),
         Err(error) = shared.read_delay.measure() => Err(ServeError::ReadDelay(error)),

@@ -50,7 +50,7 @@ fn args(number: u8, agents: usize) -> Vec<String> {
     // Followers probe the leader on this port, as in the chart.
     let metrics = format!("--metrics-listen={}:9445", advertised_ip(number));
     let expected = (0..agents).map(|agent| format!("--expect-agent=agent-{agent}"));
-    [metrics, "--agents-per-address=16384".to_owned()].into_iter().chain(expected).collect()
+    std::iter::once(metrics).chain(expected).collect()
 }
 
 pub(super) struct Controllers<'a> {
