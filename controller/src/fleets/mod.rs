@@ -12,7 +12,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use config::ResourceId;
 use proxy_api::Digest;
-use push::fleet::{Admission, Fleet};
+use push::fleet::Fleet;
 use push::grpc::SharedFleet;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -52,8 +52,6 @@ pub(crate) type DesiredInfrastructure = BTreeMap<NamespacedName, Arc<Infrastruct
 #[derive(Debug)]
 pub struct Fleets {
     current: ArcSwap<Snapshot>,
-    /// Shared by all fleets, so that it bounds the controller's total load.
-    pub(crate) admission: Arc<Admission>,
     /// Parks agents of unknown fleets until the initial sync. They then reconnect.
     unknown: SharedFleet,
     declared: watch::Sender<Arc<Declared>>,
@@ -64,10 +62,9 @@ impl Fleets {
     /// Creates empty fleets in `epoch`.
     pub(crate) fn new(names: impl IntoIterator<Item = FleetName>, epoch: u64) -> Fleets {
         let current = Snapshot { epoch, fleets: BTreeMap::new(), ended: BTreeMap::new() };
-        let admission = Arc::new(Admission::default());
-        let unknown = SharedFleet::new(Fleet::new(epoch).with_admission(Arc::clone(&admission)));
+        let unknown = SharedFleet::new(Fleet::new(epoch));
         let (declared, infrastructure) = Default::default();
-        let fleets = Fleets { current: ArcSwap::from_pointee(current), admission, unknown, declared, infrastructure };
+        let fleets = Fleets { current: ArcSwap::from_pointee(current), unknown, declared, infrastructure };
         names.into_iter().for_each(|name| drop(fleets.create(&name)));
         fleets
     }
@@ -223,8 +220,7 @@ impl Fleets {
     pub(crate) fn create(&self, name: &FleetName) -> SharedFleet {
         let current = self.current.load();
         let generation = current.ended.get(&ended_key(name)).copied().unwrap_or(0);
-        let fleet = Fleet::new(current.epoch).after_generation(generation).with_admission(Arc::clone(&self.admission));
-        let fleet = SharedFleet::new(fleet);
+        let fleet = SharedFleet::new(Fleet::new(current.epoch).after_generation(generation));
         self.change(|current| drop(current.fleets.insert(name.clone(), fleet.clone())));
         fleet
     }
@@ -297,12 +293,12 @@ mod tests {
     }
 
     #[test]
-    fn all_fleets_share_the_admission_limit() {
+    fn the_full_syncs_of_one_fleet_do_not_delay_those_of_another() {
         let names = ["a", "b"].map(|name| FleetName::new("scalws", name));
         let fleets = Fleets::new(names.clone(), 1);
         let [a, b] = names.map(|name| fleets.get(&name).unwrap().with(|fleet| Arc::clone(fleet.admission())));
         let taken: Vec<_> = std::iter::from_fn(|| a.admit(true)).collect();
         assert!(!taken.is_empty());
-        assert!(b.admit(true).is_none(), "a fleet has places of its own beside {} that are taken", taken.len());
+        assert!(b.admit(true).is_some());
     }
 }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Counts the full syncs in progress across all fleets. Half of the permits are reserved for empty agents.
+/// Counts the full syncs in progress in one fleet. Half of the permits are reserved for empty agents.
+///
+/// Fleets do not share it, because the pods of a tenant's Gateways could then keep all permits.
 #[derive(Debug)]
 pub struct Admission {
     busy: AtomicUsize,

@@ -157,7 +157,7 @@ impl Fleet {
         }
     }
 
-    /// Sets the admission limit, which several fleets may share.
+    /// Sets the admission limit.
     pub fn with_admission(mut self, admission: Arc<Admission>) -> Fleet {
         self.admission = admission;
         self
