@@ -156,7 +156,7 @@ impl Report {
                     agent.refused = None;
                 }
                 let bytes: usize = not_live.iter().map(|entry| entry.resource.len() + entry.message.len()).sum();
-                agent.not_live_truncated = not_live.len() >= limits::NOT_LIVE || bytes > limits::CONTENT / 2;
+                agent.not_live_truncated = not_live.len() >= limits::NOT_LIVE || bytes > limits::AGENT_LIST / 2;
                 let new: BTreeMap<String, NotLive> =
                     not_live.into_iter().map(|entry| (entry.resource.clone(), entry)).collect();
                 let old = std::mem::replace(&mut agent.not_live, new);

@@ -98,8 +98,8 @@ impl<'a> Requirements<'a> {
         if let Some((set, message)) = self.sets.iter().find_map(|set| agent.refused_sets.get_key_value(set)) {
             return Some(format!("the agent rejected the endpoints of {set}: {message}"));
         }
-        let unlisted =
-            || agent.not_live_truncated.then(|| "the agent's list of failed resources is truncated".to_owned());
+        let is_truncated = agent.not_live_truncated || agent.refused_sets.len() >= push::limits::NOT_LIVE;
+        let unlisted = || is_truncated.then(|| "the agent's list of failed resources is truncated".to_owned());
         self.failed_resource(agent).map(not_live).or_else(unlisted)
     }
 

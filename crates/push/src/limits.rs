@@ -16,10 +16,15 @@ pub fn protocol() -> (u32, u32) {
 pub const CHUNK: usize = 256 * 1024;
 /// Size of sent chunks in bytes. Kept small so that member updates can pass between chunks.
 pub const SENT_CHUNK: usize = 8 * 1024;
-/// Maximum gRPC message size in bytes, which bounds the size of a member set.
+/// Maximum size of a message to an agent in bytes, which bounds the size of a member set.
 pub const MESSAGE: usize = 8 * 1024 * 1024;
 /// Maximum payload of a message in bytes, leaving room for names and framing.
 pub const CONTENT: usize = MESSAGE - 64 * 1024;
+/// Maximum size of a message from an agent in bytes. A tenant can act as the agents of its Gateways, and a decoded
+/// message can take 36 times this size.
+pub const AGENT_MESSAGE: usize = 256 * 1024;
+/// Maximum size of a list in such a message, leaving room for the other fields.
+pub const AGENT_LIST: usize = AGENT_MESSAGE - 32 * 1024;
 /// Default heartbeat interval.
 pub const HEARTBEAT_MS: u64 = 5_000;
 /// Range of heartbeat intervals that a controller can use. Agents also accept longer ones.
@@ -65,7 +70,7 @@ pub const QUARANTINED: usize = 64;
 /// Maximum number of served roots in a Hello. Further ones are ignored.
 pub const SERVED_ROOTS: usize = 32;
 /// Maximum number of entries in a not-live list.
-pub const NOT_LIVE: usize = 10_000;
+pub const NOT_LIVE: usize = 1_000;
 /// Maximum length of an error message in bytes. Longer ones are truncated.
 pub const TEXT: usize = 1_024;
 /// Maximum length of a kind or resource name in bytes.
@@ -139,7 +144,7 @@ impl Default for Sizes {
             member_roots: 4_096,
             bucket_digests: 8_192,
             sent_versions: 65_536,
-            stray_sets: 65_536,
+            stray_sets: 4_096,
         }
     }
 }

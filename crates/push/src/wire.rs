@@ -1,14 +1,17 @@
 //! Converts and validates the fields of protobuf messages.
 
+use std::iter::Peekable;
+
 use bytes::Bytes;
+use prost::Message;
 use proto::v1;
 use proto::v1::{HostTraffic, StatusCount, Traffic};
 use proxy_api::Digest;
+#[cfg(feature = "server")]
+use proxy_api::admin::NotLive;
 use proxy_api::traffic::{Clients, TrafficSample};
 
-use crate::Prefix;
-#[cfg(feature = "server")]
-use {crate::limits, proxy_api::admin::NotLive};
+use crate::{Prefix, limits};
 
 /// A description of a peer's protocol violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,13 +52,30 @@ pub(crate) fn name(text: &str, max: usize) -> Result<(), ProtocolError> {
     if text.is_empty() || text.len() > max { Err(ProtocolError("a name is empty or too long")) } else { Ok(()) }
 }
 
-/// Truncates text at a character boundary.
+/// Truncates text at a character boundary, and frees the rest of its memory.
 pub(crate) fn truncate(mut text: String, max: usize) -> String {
     if text.len() > max {
         let end = (0..=max).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
         text.truncate(end);
     }
+    // Even a short text has a large capacity if the message repeated the field.
+    text.shrink_to_fit();
     text
+}
+
+/// Takes as many entries as fit into one message of an agent, and at most `max`.
+pub(crate) fn take_list<M: Message>(entries: &mut Peekable<impl Iterator<Item = M>>, max: usize) -> Vec<M> {
+    // A tag and a length precede each entry.
+    let size = |entry: &M| entry.encoded_len() + 4;
+
+    let mut list = Vec::new();
+    let mut room = limits::AGENT_LIST;
+    while list.len() < max {
+        let Some(entry) = entries.next_if(|entry| size(entry) <= room) else { break };
+        room -= size(&entry);
+        list.push(entry);
+    }
+    list
 }
 
 pub(crate) fn raw(digest: &Digest) -> Bytes {
@@ -99,8 +119,12 @@ pub(crate) fn to_controller(message: v1::agent_message::Message) -> v1::AgentMes
 pub(crate) fn traffic(sample: TrafficSample) -> Traffic {
     let host = |(name, Clients { namespace, seen, failed })| HostTraffic { name, namespace, seen, failed };
     let status = |(status, requests): (u16, u64)| StatusCount { status: status.into(), requests };
+
+    // If not all hosts fit, one tenant's long names must not displace the others.
+    let mut hosts: Vec<_> = sample.hosts.into_iter().map(host).collect();
+    hosts.sort_by_key(|host| host.name.len());
     Traffic {
-        hosts: sample.hosts.into_iter().map(host).collect(),
+        hosts: take_list(&mut hosts.into_iter().peekable(), TrafficSample::HOSTS_MAX),
         statuses: sample.statuses.into_iter().map(status).collect(),
     }
 }
@@ -120,4 +144,20 @@ pub(crate) fn traffic_sample(traffic: Traffic) -> Result<TrafficSample, Protocol
         hosts: traffic.hosts.into_iter().map(host).collect(),
         statuses: traffic.statuses.into_iter().map(status).collect(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_largest_traffic_sample_fits_into_a_message_and_keeps_the_short_names() {
+        let clients = Clients { namespace: "n".repeat(63), seen: u64::MAX, failed: u64::MAX };
+        let names = (1..TrafficSample::HOSTS_MAX).map(|number| format!("{number:0253}")).chain(["z.example".into()]);
+        let hosts = names.map(|name| (name, clients.clone())).collect();
+        let traffic = traffic(TrafficSample { hosts, statuses: (0..1_000).map(|status| (status, u64::MAX)).collect() });
+
+        assert!(traffic.encoded_len() + 1_024 < limits::AGENT_MESSAGE);
+        assert!(traffic.hosts.iter().any(|host| host.name == "z.example"));
+    }
 }

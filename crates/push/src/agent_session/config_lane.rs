@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use prost::Message as _;
 use proto::v1::agent_message::Message;
 use proto::v1::{Applied, Begin, BlobRequest, Chunk, Commit, Refused, Resync};
 use proxy_api::Digest;
@@ -338,19 +337,11 @@ impl ConfigLane {
             code: wire::truncate(entry.code.clone(), 64),
             message: wire::truncate(entry.message.clone(), limits::TEXT),
         };
-        // Truncate the list so that the ACK always fits into one message.
-        let mut room = limits::CONTENT;
-        let fits = |entry: &proto::v1::NotLive| {
-            let length = entry.encoded_len() + 8;
-            let fits = length <= room;
-            room = room.saturating_sub(length);
-            fits
-        };
         let applied = Applied {
             version: Some(version.to_wire()),
             root: wire::raw(root),
             timings: Some(*timings),
-            not_live: not_live.iter().take(limits::NOT_LIVE).map(entry).take_while(fits).collect(),
+            not_live: wire::take_list(&mut not_live.iter().map(entry).peekable(), limits::NOT_LIVE),
         };
         out.push(Effect::Send(wire::to_controller(Message::Applied(applied))));
     }

@@ -442,7 +442,7 @@ fn send_member_sets(buckets: &[u8], per_page: usize, local: &dyn LocalState, out
     });
     let mut sets = sets.peekable();
     loop {
-        let part: Vec<MemberSet> = sets.by_ref().take(per_page).collect();
+        let part = wire::take_list(&mut sets, per_page);
         let last = sets.peek().is_none();
         send(ToController::MemberSets(MemberSets { sets: part, last }), out);
         if last {

@@ -109,14 +109,16 @@ impl Frames {
         self.secrets.len()
     }
 
-    /// Encodes the requested secrets as chunks. Fails with the first digest that this delta does not reference.
-    pub fn blobs(&self, digests: &[Digest]) -> Result<Vec<Bytes>, Digest> {
-        let mut chunks = Vec::new();
-        for digest in digests {
-            let blob = blob(digest, self.secrets.get(digest).ok_or(*digest)?);
-            chunks.extend(blob.chunks(self.chunk_bytes).map(|chunk| blob.slice_ref(chunk)));
-        }
-        Ok(chunks)
+    /// Returns whether a put references this secret.
+    pub fn has_secret(&self, digest: &Digest) -> bool {
+        self.secrets.contains_key(digest)
+    }
+
+    /// Encodes a secret as chunks. There are none unless a put references it.
+    pub fn secret_chunks(&self, digest: &Digest) -> Vec<Bytes> {
+        let Some(secret) = self.secrets.get(digest) else { return Vec::new() };
+        let blob = blob(digest, secret);
+        blob.chunks(self.chunk_bytes).map(|chunk| blob.slice_ref(chunk)).collect()
     }
 }
 

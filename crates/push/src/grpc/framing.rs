@@ -4,8 +4,6 @@ use bytes::Bytes;
 use prost::Message;
 use zeroize::Zeroizing;
 
-use crate::limits;
-
 /// The compression flag and the big-endian length.
 const PREFIX: usize = 5;
 
@@ -20,13 +18,14 @@ pub(super) fn encode(message: &impl Message, into: &mut Vec<u8>) -> usize {
     len
 }
 
-/// A message is compressed, malformed or longer than [`limits::MESSAGE`].
+/// A message is compressed, malformed or too long.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct InvalidMessage;
 
 /// Reassembles messages from DATA frames. It holds no memory between messages.
-#[derive(Default)]
 pub(super) struct Decoder {
+    /// The maximum length of a message in bytes.
+    limit: usize,
     /// The rest of the latest frame.
     frame: Bytes,
     /// The start of a message that spans frames. It may contain a private key.
@@ -34,6 +33,10 @@ pub(super) struct Decoder {
 }
 
 impl Decoder {
+    pub(super) fn new(limit: usize) -> Decoder {
+        Decoder { limit, frame: Bytes::new(), partial: Zeroizing::default() }
+    }
+
     /// Adds a frame. Call this only after [`Decoder::decode`] has returned `None`.
     pub(super) fn push(&mut self, frame: Bytes) {
         self.frame = frame;
@@ -46,12 +49,12 @@ impl Decoder {
 
     fn next_complete(&mut self) -> Result<Option<Bytes>, InvalidMessage> {
         if self.partial.is_empty()
-            && let Some(len) = prefixed_len(&self.frame)?.filter(|len| *len <= self.frame.len())
+            && let Some(len) = prefixed_len(&self.frame, self.limit)?.filter(|len| *len <= self.frame.len())
         {
             return Ok(Some(self.frame.split_to(len)));
         }
         loop {
-            let missing = prefixed_len(&self.partial)?.unwrap_or(PREFIX) - self.partial.len();
+            let missing = prefixed_len(&self.partial, self.limit)?.unwrap_or(PREFIX) - self.partial.len();
             if missing == 0 {
                 return Ok(Some(Bytes::from_owner(std::mem::take(&mut self.partial))));
             }
@@ -72,10 +75,10 @@ impl std::fmt::Debug for Decoder {
 }
 
 /// Returns the length of the first message including its prefix, or `None` if the prefix is incomplete.
-fn prefixed_len(bytes: &[u8]) -> Result<Option<usize>, InvalidMessage> {
+fn prefixed_len(bytes: &[u8], limit: usize) -> Result<Option<usize>, InvalidMessage> {
     let Some([compressed, len @ ..]) = bytes.first_chunk::<PREFIX>() else { return Ok(None) };
     let len = u32::from_be_bytes(*len) as usize;
-    if *compressed != 0 || len > limits::MESSAGE { Err(InvalidMessage) } else { Ok(Some(PREFIX + len)) }
+    if *compressed != 0 || len > limit { Err(InvalidMessage) } else { Ok(Some(PREFIX + len)) }
 }
 
 #[cfg(test)]
@@ -92,7 +95,7 @@ mod tests {
             _ = encode(ack, &mut bytes)
         }
         for size in 1..=bytes.len() {
-            let (mut decoder, mut received) = (Decoder::default(), Vec::new());
+            let (mut decoder, mut received) = (Decoder::new(16), Vec::new());
             for frame in bytes.chunks(size) {
                 decoder.push(Bytes::copy_from_slice(frame));
                 received.extend(std::iter::from_fn(|| decoder.decode::<MembersAck>().unwrap()));
@@ -103,8 +106,8 @@ mod tests {
 
     #[test]
     fn compressed_oversized_and_malformed_messages_are_errors() {
-        for bytes in [&[1, 0, 0, 0, 0][..], &[0, 0, 0x80, 0, 1], &[0, 0, 0, 0, 1, 0xff]] {
-            let mut decoder = Decoder::default();
+        for bytes in [&[1, 0, 0, 0, 0][..], &[0, 0, 0, 0, 17], &[0, 0, 0, 0, 1, 0xff]] {
+            let mut decoder = Decoder::new(16);
             decoder.push(Bytes::copy_from_slice(bytes));
             assert_eq!(decoder.decode::<MembersAck>(), Err(InvalidMessage), "{bytes:?}");
         }

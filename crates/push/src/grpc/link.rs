@@ -89,7 +89,10 @@ where
     match Status::from_header_map(response.headers()) {
         Some(status) => Err(status),
         None if !response.status().is_success() => Err(Status::unknown(format!("HTTP status {}", response.status()))),
-        None => Ok(Link { send, receive: Incoming { reader: Reader::new(response.into_body()), _guard: guard } }),
+        None => Ok(Link {
+            send,
+            receive: Incoming { reader: Reader::new(response.into_body(), crate::limits::MESSAGE), _guard: guard },
+        }),
     }
 }
 

@@ -24,8 +24,9 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(stream: RecvStream) -> Reader {
-        Reader { stream, decoder: Decoder::default() }
+    /// Creates a reader for messages of at most `limit` bytes.
+    pub(super) fn new(stream: RecvStream, limit: usize) -> Reader {
+        Reader { stream, decoder: Decoder::new(limit) }
     }
 
     /// Returns the next message, or `None` at the end of the stream.

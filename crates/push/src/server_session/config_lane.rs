@@ -33,8 +33,10 @@ struct Transfer {
     timeout_ms: u64,
     /// The transfer does not time out before this, because the agent is applying it.
     applying_until: u64,
-    /// Chunks of the secrets that the agent requested.
-    blobs: VecDeque<Bytes>,
+    /// The secrets that the agent requested. They are encoded one at a time, because it chooses their total size.
+    pending_secrets: VecDeque<Digest>,
+    /// The rest of the secret that is being sent.
+    secret_chunks: VecDeque<Bytes>,
     sent: u64,
     /// The number of secrets that the agent has requested.
     requested: usize,
@@ -278,7 +280,8 @@ impl ConfigLane {
             last_progress: now,
             timeout_ms,
             applying_until: 0,
-            blobs: VecDeque::new(),
+            pending_secrets: VecDeque::new(),
+            secret_chunks: VecDeque::new(),
             sent: whole.as_ref().map_or(0, |whole| whole.len() as u64),
             requested: 0,
             frames,
@@ -384,20 +387,18 @@ impl ConfigLane {
         if is_duplicate || !flight.committed {
             return Err(ProtocolError("duplicate BlobRequest, or BlobRequest before Commit"));
         }
-        match flight.frames.blobs(digests) {
-            Ok(blobs) => {
-                // An empty request counts too, because each one restarts the timeout.
-                flight.requested += digests.len().max(1);
-                flight.committed = false;
-                flight.blobs = blobs.into();
-            }
-            Err(_) => {
-                // The secret is unknown or not referenced by this transfer, so send none.
-                self.blocked_root = Some(flight.frames.root());
-                self.abort = Some((transfer, "unknown secret"));
-                self.state = State::Idle;
-            }
+
+        if !digests.iter().all(|digest| flight.frames.has_secret(digest)) {
+            self.blocked_root = Some(flight.frames.root());
+            self.abort = Some((transfer, "unknown secret"));
+            self.state = State::Idle;
+            return Ok(());
         }
+
+        // An empty request counts too, because each one restarts the timeout.
+        flight.requested += digests.len().max(1);
+        flight.committed = false;
+        flight.pending_secrets.extend(digests);
         Ok(())
     }
 
@@ -433,6 +434,13 @@ impl Transfer {
         stalled.max(self.applying_until)
     }
 
+    fn next_secret_chunk(&mut self) -> Option<Bytes> {
+        if self.secret_chunks.is_empty() {
+            self.secret_chunks = self.frames.secret_chunks(&self.pending_secrets.pop_front()?).into();
+        }
+        self.secret_chunks.pop_front()
+    }
+
     fn next(&mut self, now: u64) -> Option<Message> {
         if self.committed {
             return None;
@@ -444,7 +452,7 @@ impl Transfer {
                 self.next_chunk += 1;
                 Some(chunk)
             }
-            None => self.blobs.pop_front(),
+            None => self.next_secret_chunk(),
         };
         let Some(data) = data else {
             self.committed = true;

@@ -311,7 +311,8 @@ impl ServerSession {
             FromAgent::MembersResync(resync) => lanes.members.resync(&resync.set_name, fleet),
             FromAgent::MembersRefused(refused) => {
                 lanes.members.refuse(&refused.set_name, fleet)?;
-                let MembersRefused { set_name: set, code, message, .. } = refused;
+                let MembersRefused { set_name, code, message, .. } = refused;
+                let set = wire::truncate(set_name, limits::SET_NAME);
                 let code = wire::truncate(code, 64);
                 let message = wire::truncate(message, limits::TEXT);
                 self.events.push(Event::MembersRefused { set, code, message });

@@ -847,10 +847,11 @@ async fn a_protocol_violation_closes_only_that_connection() {
     }
     // A message above the limit.
     let mut link = client::connect(&controller.push.to_string(), &controller.good("uid-bad")).await.unwrap();
-    let boot_id = "x".repeat(push::limits::MESSAGE + 1);
-    let hello = proto::v1::Hello { boot_id, ..proto::v1::Hello::default() };
+    let boot_id = "x".repeat(push::limits::AGENT_MESSAGE);
+    let hello = proto::v1::Hello { boot_id, member_root: vec![0; 32].into(), ..proto::v1::Hello::default() };
     let _ = link.send.send(AgentMessage { message: Some(ToController::Hello(hello)), ..Default::default() }).await;
-    within("cut", async { while let Ok(Some(_)) = link.receive.message().await {} }).await;
+    let response = within("cut", link.receive.message()).await;
+    assert!(!matches!(response, Ok(Some(_))), "{response:?}");
     let next = controller.publish("a", "2");
     good.until("next state", |volume| volume.applied == Some(next.version)).await;
 }

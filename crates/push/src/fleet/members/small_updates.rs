@@ -83,7 +83,7 @@ impl MemberSets {
     pub fn append_update(&self, set: &MemberSet, from: Option<u64>, named: bool, buffer: &mut UpdateBuffer) -> bool {
         let mut small = self.small_updates.borrow_mut();
         let is_common = from.is_none() || from == set.previous;
-        let key = is_common.then_some(Key { id: set.id, from_previous: from.is_some(), named });
+        let key = (is_common && buffer.may_copy()).then_some(Key { id: set.id, from_previous: from.is_some(), named });
         if let Some((bytes, size)) = key.and_then(|key| small.get(key)) {
             buffer.copy(bytes, size);
             return true;

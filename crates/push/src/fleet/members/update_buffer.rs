@@ -21,9 +21,19 @@ pub struct UpdateBuffer {
     count: u64,
     bytes: usize,
     size: UpdateSize,
+    is_queued: bool,
 }
 
 impl UpdateBuffer {
+    /// Returns a buffer that shares even small updates, because it waits outside the session's window.
+    pub fn queued() -> UpdateBuffer {
+        UpdateBuffer { is_queued: true, ..UpdateBuffer::default() }
+    }
+
+    pub(super) fn may_copy(&self) -> bool {
+        !self.is_queued
+    }
+
     /// Returns the number of updates, each of which takes a sequence number.
     pub fn count(&self) -> u64 {
         self.count

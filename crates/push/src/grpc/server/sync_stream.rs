@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use super::accept::Connection;
 use crate::grpc::stream::{self, CONTENT_TYPE, Reader, SEND_BUFFER};
 use crate::grpc::{CONNECTION_WINDOW, HEADERS, STREAM_WINDOW};
+use crate::limits;
 
 /// Maximum concurrent streams per connection: one that is served, and one that has finished.
 const STREAMS: u32 = 2;
@@ -46,7 +47,7 @@ impl SyncStream {
         let mut response = Response::new(());
         response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
         let send = respond.send_response(response, false).map_err(|_| Closed)?;
-        Ok(SyncStream { send, receive: Reader::new(receive) })
+        Ok(SyncStream { send, receive: Reader::new(receive, limits::AGENT_MESSAGE) })
     }
 
     pub(super) fn poll_message(&mut self, context: &mut Context<'_>) -> Poll<Result<AgentMessage, Closed>> {

@@ -16,7 +16,7 @@ fn has_room(batch: &UpdateBuffer, fleet: &Fleet) -> bool {
 impl MemberLane {
     /// Returns the next updates, if any. `applied` is the oldest serial that the agent may be running or loading.
     pub(super) fn next_batch(&mut self, fleet: &Fleet, applied: Option<u64>) -> Option<UpdateBuffer> {
-        let mut batch = UpdateBuffer::default();
+        let mut batch = if self.queued.is_empty() { UpdateBuffer::default() } else { UpdateBuffer::queued() };
         // Drops come first, so that a backlog of changes cannot make them pile up.
         self.add_drops(fleet, applied, &mut batch);
         self.add_full_sets(fleet, &mut batch);

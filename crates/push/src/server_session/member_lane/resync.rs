@@ -44,7 +44,7 @@ impl MemberLane {
                 if set.digest() == digest {
                     current.insert(set.id());
                 }
-            } else if self.drops.len() < fleet.sizes.stray_sets {
+            } else if set.is_some() || self.drops.len() < fleet.sizes.stray_sets {
                 // The agent's configuration may reference an unknown set, so drop it only after the current root.
                 let after = set.and_then(MemberSet::gone).map_or(fleet.serial(), |gone| gone.after);
                 self.drops.insert(name, PendingDrop { after, digest: Some(digest) });
