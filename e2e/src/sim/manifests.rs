@@ -93,6 +93,15 @@ pub(crate) fn edit(rng: &mut Rng, objects: &mut Objects, poison: bool, mark: &mu
     }
 }
 
+/// Gives each kept Ingress a key that no other edit uses, so that an agent lacks several at once.
+pub(crate) fn renew_certificates(objects: &mut Objects) {
+    for namespaces in NAMESPACES {
+        for (pair, namespace) in (3..).zip(namespaces) {
+            put(objects, secret(namespace, "kept-tls", pair));
+        }
+    }
+}
+
 /// Changes the settings of the second fleet.
 pub(crate) fn block_user_agent(objects: &mut Objects, pattern: &str) {
     let fleet = &fleets()[1];
@@ -207,7 +216,7 @@ fn slice(namespace: &str, service: &str, addresses: &[Value]) -> Value {
         "endpoints": endpoints, "ports": [{"port": 8080, "protocol": "TCP"}]})
 }
 
-/// A TLS Secret with one of three pairs, which all cover every host of the simulation.
+/// A TLS Secret with one of the [`PAIRS`], which all cover every host of the simulation.
 fn secret(namespace: &str, name: &str, content: usize) -> Value {
     let (chain, key) = PAIRS[content];
     json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
@@ -215,8 +224,10 @@ fn secret(namespace: &str, name: &str, content: usize) -> Value {
 }
 
 /// Self-signed test certificates and keys. Generating them at run time would break determinism.
-const PAIRS: [(&str, &str); 3] = [
+const PAIRS: [(&str, &str); 5] = [
     (include_str!("pairs/0.crt"), include_str!("pairs/0.key")),
     (include_str!("pairs/1.crt"), include_str!("pairs/1.key")),
     (include_str!("pairs/2.crt"), include_str!("pairs/2.key")),
+    (include_str!("pairs/3.crt"), include_str!("pairs/3.key")),
+    (include_str!("pairs/4.crt"), include_str!("pairs/4.key")),
 ];

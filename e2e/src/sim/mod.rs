@@ -154,6 +154,9 @@ impl Simulation {
                 self.add_pod();
             }
             if self.rng.one_in(150) {
+                manifests::renew_certificates(&mut self.objects);
+            }
+            if self.rng.one_in(150) {
                 let user_agent = *self.rng.pick(&[manifests::HARMFUL, "old-bot", "new-bot"]);
                 manifests::block_user_agent(&mut self.objects, user_agent);
             }
