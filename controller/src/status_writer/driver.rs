@@ -305,3 +305,44 @@ impl Drop for Driver<'_> {
         self.report_depth(0);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use translate::{NamespacedName, ObjectId, ObjectKind};
+
+    use super::super::{PARENTS, StatusMetrics};
+    use super::*;
+    use crate::leader::election::Term;
+    use crate::pipeline::Publisher;
+    use crate::telemetry::metrics::Registry;
+
+    #[tokio::test]
+    async fn checks_of_unchanged_objects_pause_when_their_time_is_used_up_and_then_resume() {
+        let Publisher { report, fleets, .. } = Publisher::new([], 1, &mut Registry::default());
+        let writer = Writer {
+            report,
+            fleets,
+            metrics: StatusMetrics::new(&mut Registry::default()),
+            term: Arc::new(Term::none()),
+            connections: Connections::new(kube::Config::new("http://127.0.0.1:1".parse().unwrap())).unwrap(),
+            instance: "one".into(),
+            namespaces: Vec::new(),
+            rate: std::num::NonZeroU16::MAX,
+            gateway_controller: "".into(),
+            field_manager: "".into(),
+        };
+        let mut driver = Driver::new(&writer, PARENTS);
+        let keys = vec![(ObjectId::new(ObjectKind::Ingress, NamespacedName::new("shop", "web")), Part::Status); 1_000];
+
+        let pause_and_resume = async {
+            while driver.unchanged_limit > 0 {
+                driver.check_unchanged(&keys);
+                driver.step(true, pending()).await;
+            }
+            while driver.unchanged_limit == 0 {
+                driver.step(false, pending()).await;
+            }
+        };
+        assert!(testkit::within(Duration::from_secs(60), pause_and_resume).await.is_some());
+    }
+}

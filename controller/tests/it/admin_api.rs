@@ -633,6 +633,12 @@ async fn a_rejection_without_an_object_still_counts_as_not_live() {
     assert!(controller.not_live_reason("a").await.contains("failed resources is truncated"));
     controller.apply("other", Vec::new());
 
+    for set in 0..push::limits::NOT_LIVE {
+        controller.record("other", AgentEvent::MembersRejected { set: set.to_string(), message: String::new() });
+    }
+    assert!(controller.not_live_reason("a").await.contains("failed resources is truncated"));
+    controller.record("other", AgentEvent::MembersStillRejected(Vec::new()));
+
     controller.write_manifest("b.yaml", &ingress("b", "b.example").replace("nginx", "another"));
     controller.worker.rescan().await.unwrap();
     let version = controller.apply("good", Vec::new());

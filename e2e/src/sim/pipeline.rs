@@ -56,9 +56,9 @@ impl Pipeline {
     /// Replaces the fleets, which must be unpublished. A small window comes with the fewest permits.
     pub(crate) fn set_sizes(&self, sizes: Sizes) {
         let is_small = sizes.member_window < Sizes::default().member_window;
-        let admission = Arc::new(if is_small { Admission::new(2) } else { Admission::default() });
         for name in manifests::fleets() {
-            self.with(&name, |fleet| *fleet = Fleet::new(0).with_sizes(sizes).with_admission(Arc::clone(&admission)));
+            let admission = Arc::new(if is_small { Admission::new(2) } else { Admission::default() });
+            self.with(&name, |fleet| *fleet = Fleet::new(0).with_sizes(sizes).with_admission(admission));
         }
     }
 

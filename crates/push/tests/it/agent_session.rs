@@ -934,3 +934,17 @@ fn a_rejected_set_does_not_keep_members_stale() {
     }
     assert!(fixture.session.current_until().is_some());
 }
+
+#[test]
+fn an_ack_with_any_list_of_failures_fits_into_a_message_and_shows_that_it_is_truncated() {
+    for length in [1, 70, 100, 1_000, 10_000] {
+        let text = "x".repeat(length);
+        let entry = proxy_api::admin::NotLive { resource: text.clone(), code: text.clone(), message: text };
+        let effects = Fixture::new().input(Input::NotLiveChanged(vec![entry; 2 * limits::NOT_LIVE]));
+        let [message @ Up::Applied(ack)] = sent(&effects)[..] else { panic!("no ACK") };
+        assert!(message.encoded_len() <= limits::AGENT_MESSAGE);
+
+        let bytes: usize = ack.not_live.iter().map(|entry| entry.resource.len() + entry.message.len()).sum();
+        assert!(ack.not_live.len() == limits::NOT_LIVE || bytes > limits::AGENT_LIST / 2, "{length}");
+    }
+}

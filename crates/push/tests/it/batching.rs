@@ -34,6 +34,13 @@ impl Pair {
     }
 
     fn connect_at(now: u64, fleet: &mut Fleet, volume: Volume) -> Pair {
+        let mut pair = Pair::open(now, volume);
+        pair.settle(fleet);
+        pair
+    }
+
+    /// Returns a pair whose Hello is not yet delivered.
+    fn open(now: u64, volume: Volume) -> Pair {
         static NEXT_UID: AtomicU64 = AtomicU64::new(0);
         let uid = NEXT_UID.fetch_add(1, Ordering::Relaxed).to_string().into();
         let server = ServerSession::new(Agent { uid, name: "agent".to_owned() }, Role::Leading, now);
@@ -41,7 +48,6 @@ impl Pair {
         let mut pair = Pair { now, server, agent, volume, replies: Vec::new(), has_listed_sets: false };
         let facts = pair.volume.facts(1);
         pair.step_agent(agent_session::Input::Connected(facts));
-        pair.settle(fleet);
         pair
     }
 
@@ -69,6 +75,7 @@ impl Pair {
                     agent_session::Input::MembersApplied { seq, root: self.volume.member_tree.root() }
                 }
                 Effect::Send(message) => {
+                    assert!(prost::Message::encoded_len(&message) <= limits::AGENT_MESSAGE);
                     self.has_listed_sets |= matches!(message.message, Some(Up::MemberSets(_)));
                     self.replies.push(message);
                     continue;
@@ -447,4 +454,34 @@ fn a_route_and_its_new_set_do_not_wait_for_reconnects() {
     fleet.publish(FleetChange { members: endpoint(SETS, 1).members, ..route(1) });
     let messages = pair.send(&mut fleet);
     assert!(matches!(messages[..], [Down::MembersBatch(_), Down::Begin(_)]), "{messages:?}");
+}
+
+#[test]
+fn an_agent_lists_any_number_of_sets_with_the_longest_names() {
+    let fleet_with = |epoch, member: &str| {
+        let set = |number| (format!("{number:0$}", limits::SET_NAME).into(), Some([member.into()].into()));
+        let mut fleet = Fleet::new(epoch);
+        fleet.publish(FleetChange { members: (0..=limits::MEMBER_SETS).map(set).collect(), ..route(0) });
+        fleet
+    };
+    let volume = Pair::new(&mut fleet_with(1, "10.0.0.1:80")).volume;
+    assert!(Pair::connect(&mut fleet_with(2, "10.0.0.2:80"), volume).has_listed_sets);
+}
+
+#[test]
+fn new_pods_share_the_small_changes_that_their_first_configuration_waits_for() {
+    let mut fleet = Fleet::new(1).with_sizes(limits::Sizes { member_batch: 1, ..Default::default() });
+    fleet.publish(route(0));
+    let mut pairs = [(); 2].map(|()| Pair::open(0, Volume::default()));
+    for pair in &mut pairs {
+        pair.reply(&mut fleet);
+    }
+    fleet.publish(endpoints(0..SETS, 0));
+    let encoded = fleet.members().by_id().last().unwrap().encode_update(None, true).unwrap().bytes;
+    let before = Arc::strong_count(&encoded);
+
+    for pair in &mut pairs {
+        while !matches!(pair.server.poll(0, &mut fleet).unwrap().message, Some(Down::Begin(_))) {}
+    }
+    assert_eq!(Arc::strong_count(&encoded), before + pairs.len());
 }

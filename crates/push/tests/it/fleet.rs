@@ -175,9 +175,9 @@ fn a_secret_is_sent_with_its_first_reference_and_deleted_with_its_last() {
     fleet.publish(puts(vec![named("b", "1")]));
     let frames = fleet.delta(&two, &fleet.newest()).unwrap();
     assert_eq!(messages(&frames), ["+b 1"], "an agent with the base has the key");
-    assert_eq!(frames.blobs(&[secret.digest()]).unwrap().len(), 1, "the agent may still request it");
+    assert_eq!(frames.secret_chunks(&secret.digest()).len(), 1, "the agent may still request it");
     let unnamed = Digest::of(b"another fleet's key");
-    assert_eq!(frames.blobs(&[unnamed]), Err(unnamed));
+    assert!(!frames.has_secret(&unnamed) && frames.secret_chunks(&unnamed).is_empty());
     // A deleted secret stays while it is referenced.
     let drop = FleetChange { drop_secrets: vec![secret.digest()], removes: vec![key("a")], ..FleetChange::default() };
     assert_eq!(fleet.publish(drop).missing_secrets, []);

@@ -1374,3 +1374,40 @@ fn a_recreated_fleet_continues_its_generation() {
     assert_eq!(fleet.version(), Version::new(6, 1));
     assert_eq!(fleet.generation_of(&Key::new("fragment", "a")), Some(1));
 }
+
+fn resident_mib() -> usize {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
+    kib.unwrap().trim().parse::<usize>().unwrap() / 1024
+}
+
+#[test]
+fn a_request_for_a_gibibyte_of_secrets_is_not_buffered() {
+    let secret = push::Secret::new(vec![1; (1 << 30) / limits::BLOBS]);
+    let digest = secret.digest();
+    let mut change = FleetChange { secrets: vec![(digest, secret)], ..put("a", "1") };
+    change.puts[0].secrets.push(digest);
+    let mut fixture = Fixture::new(change);
+    fixture.receive(Up::Hello(hello()));
+    fixture.poll_all();
+
+    let before = resident_mib();
+    fixture.receive(Up::BlobRequest(BlobRequest { transfer: 1, digests: vec![raw(digest); limits::BLOBS] }));
+    let response = fixture.session.poll(fixture.now, &mut fixture.fleet).unwrap();
+    assert!(matches!(response.message, Some(Down::Chunk(_))), "{response:?}");
+    assert!(resident_mib() < before + 256);
+}
+
+#[test]
+fn the_text_of_an_event_keeps_no_memory_beyond_its_limit() {
+    let mut fixture = Fixture::new(put("a", "1"));
+    fixture.receive(Up::Hello(hello()));
+    let long = "x".repeat(80_000);
+    // A field that occurs twice is decoded like this.
+    let mut set_name = long.clone();
+    set_name.truncate(1);
+
+    fixture.receive(Up::MembersRefused(MembersRefused { seq: 0, set_name, code: long.clone(), message: long }));
+    let Some(Event::MembersRefused { set, code, message }) = fixture.events.last() else { panic!("no event") };
+    assert!([set, code, message].iter().all(|text| text.capacity() <= limits::TEXT));
+}
