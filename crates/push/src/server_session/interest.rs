@@ -22,7 +22,9 @@ impl ServerSession {
             (Phase::Live, Some(lanes)) => {
                 Interest { configuration: lanes.config.is_idle(), members: !lanes.members_wait() }
             }
-            _ => Interest { configuration: true, members: true },
+            // During a failover, thousands of sessions wait for Hello or for the lead. Of all changes, only the fleet's
+            // first publication concerns them.
+            _ => Interest { configuration: true, members: false },
         }
     }
 }

@@ -169,6 +169,20 @@ fn a_session_that_awaits_an_ack_has_no_interest_in_that_lane() {
 }
 
 #[test]
+fn a_session_that_is_not_served_has_no_interest_in_member_changes() {
+    for role in [Role::Standby, Role::Unsure] {
+        let mut fleet = fleet();
+        let mut pair = Pair::open(0, Volume::default());
+        pair.server.step(0, Input::Role(role), &mut fleet);
+        assert!(!pair.server.interest().members, "before Hello");
+
+        pair.reply(&mut fleet);
+        pair.send(&mut fleet);
+        assert_eq!(pair.server.interest(), Interest { configuration: true, members: false });
+    }
+}
+
+#[test]
 fn a_deletion_shares_a_batch_and_goes_only_to_agents_that_have_the_set() {
     let mut fleet = fleet();
     let (mut has_it, mut lacks_it) = (Pair::new(&mut fleet), Pair::new(&mut fleet));

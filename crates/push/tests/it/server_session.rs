@@ -1383,7 +1383,7 @@ fn resident_mib() -> usize {
 
 #[test]
 fn a_request_for_a_gibibyte_of_secrets_is_not_buffered() {
-    let secret = push::Secret::new(vec![1; (1 << 30) / limits::BLOBS]);
+    let secret = Secret::new(vec![1; (1 << 30) / limits::BLOBS]);
     let digest = secret.digest();
     let mut change = FleetChange { secrets: vec![(digest, secret)], ..put("a", "1") };
     change.puts[0].secrets.push(digest);
