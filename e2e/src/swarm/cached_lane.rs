@@ -25,10 +25,10 @@ use super::members::{CACHED, SharedSet, SwarmMembers};
 #[derive(Default)]
 struct KnownUpdate {
     set_id: usize,
-    /// The name, if the update introduces the set ID.
-    name: Option<Arc<str>>,
+    /// Whether the update introduces the set ID.
+    is_named: bool,
     /// The result for each base that the update was applied to.
-    results: Vec<(Option<Digest>, Arc<SharedSet>)>,
+    results: Vec<(Option<usize>, &'static SharedSet)>,
 }
 
 /// The updates that the agents of this process have received, by their encoding.
@@ -37,8 +37,8 @@ static UPDATES: LazyLock<Mutex<HashMap<Box<[u8]>, KnownUpdate>>> = LazyLock::new
 /// The member lane of one stream. Its session sees no member messages.
 #[derive(Default)]
 pub(super) struct CachedLane {
-    /// Indexed by set ID.
-    names: Vec<Option<Arc<str>>>,
+    /// The state that introduced each set ID.
+    names: Vec<Option<&'static SharedSet>>,
     seq: u64,
 }
 
@@ -94,7 +94,7 @@ impl CachedLane {
                 None => cache.entry(encoded.into()).or_default(),
             };
             let set = match known.results.iter().find(|(base, set)| *base == members.base_of(set)) {
-                Some((_, set)) => Arc::clone(set),
+                Some((_, set)) => *set,
                 None => {
                     let update = Members::decode(encoded)?;
                     if let Some(Content::Drop(_)) = update.content {
@@ -106,10 +106,10 @@ impl CachedLane {
                 }
             };
             self.names.resize(self.names.len().max(known.set_id + 1), None);
-            match &known.name {
-                Some(name) => self.names[known.set_id] = Some(Arc::clone(name)),
-                None => ensure!(self.names[known.set_id].is_some(), "unknown member set ID"),
+            if known.is_named {
+                self.names[known.set_id] = Some(set);
             }
+            ensure!(self.names[known.set_id].is_some(), "unknown member set ID");
             changed.push(members.insert(set));
         }
         self.seq += (changed.len() - before).checked_sub(1).context("an empty batch")? as u64;
@@ -117,11 +117,12 @@ impl CachedLane {
     }
 
     /// Returns the result of an update that no agent has applied to this base yet, and adds it to `known`.
-    fn verify(&self, update: Members, members: &SwarmMembers, known: &mut KnownUpdate) -> Result<Arc<SharedSet>> {
+    fn verify(&self, update: Members, members: &SwarmMembers, known: &mut KnownUpdate) -> Result<&'static SharedSet> {
         known.set_id = update.set_id as usize;
+        known.is_named = !update.set_name.is_empty();
         let name = match update.set_name.as_str() {
-            "" => self.names.get(known.set_id).cloned().flatten().context("unknown member set ID")?,
-            name => Arc::clone(known.name.insert(name.into())),
+            "" => Arc::clone(&self.names.get(known.set_id).copied().flatten().context("unknown member set ID")?.name),
+            name => name.into(),
         };
         let base = members.digest_of(&name);
         let shared = |members: Vec<String>| members.into_iter().map(Arc::from).collect();
@@ -136,7 +137,7 @@ impl CachedLane {
         let padded = Digest::from_slice(&[&update.digest[..], &[0; 32 - Prefix::LEN]].concat());
         let set = members.verify(&name, &change, Prefix::of(&padded.context("a malformed digest")?));
         let set = set.with_context(|| format!("the update of {name} does not produce its digest"))?;
-        known.results.push((base, Arc::clone(&set)));
+        known.results.push((members.base_of(set), set));
         Ok(set)
     }
 }

@@ -19,9 +19,9 @@ use super::manifest_set;
 /// The number of entries at which a cache is cleared.
 pub(super) const CACHED: usize = 131_072;
 
-/// A verified state of a set.
+/// A verified state of a set. Each exists once and is never freed, so agents compare and copy only its address.
 pub(super) struct SharedSet {
-    name: Arc<str>,
+    pub(super) name: Arc<str>,
     /// The position of this name in every agent's list of sets.
     slot: usize,
     bucket: u8,
@@ -31,7 +31,7 @@ pub(super) struct SharedSet {
 }
 
 impl SharedSet {
-    pub(super) fn digest(&self) -> Digest {
+    fn digest(&self) -> Digest {
         self.set.digest
     }
 }
@@ -43,7 +43,8 @@ type Transition = (Option<Digest>, Prefix);
 #[derive(Default)]
 struct Cache {
     slots: HashMap<Arc<str>, usize>,
-    results: HashMap<Transition, (MembersChange, Arc<SharedSet>)>,
+    states: HashMap<Digest, &'static SharedSet>,
+    results: HashMap<Transition, (MembersChange, &'static SharedSet)>,
     /// Member roots by [`SwarmMembers::checksum`].
     roots: HashMap<u64, Digest>,
     /// The digests of buckets by their checksums.
@@ -61,7 +62,7 @@ impl Cache {
         name: &Arc<str>,
         change: &MembersChange,
         digest: Prefix,
-    ) -> Option<Arc<SharedSet>> {
+    ) -> Option<&'static SharedSet> {
         let next = self.slots.len();
         let slot = *self.slots.entry(Arc::clone(name)).or_insert(next);
         if slot == next {
@@ -73,20 +74,21 @@ impl Cache {
             && known == change
             && shared.slot == slot
         {
-            return Some(Arc::clone(shared));
+            return Some(shared);
         }
         let set = change.result(name, old).filter(|set| digest.fits(&set.digest))?;
-        let shared = Arc::new(SharedSet {
+        let state = SharedSet {
             name: Arc::clone(name),
             slot,
             bucket: name.bucket_number(),
             serial: manifest_set::highest_serial(&set),
             set,
-        });
+        };
+        let shared = *self.states.entry(state.digest()).or_insert_with(|| Box::leak(Box::new(state)));
         if self.results.len() >= CACHED {
             self.results.clear();
         }
-        self.results.insert(transition, (change.clone(), Arc::clone(&shared)));
+        self.results.insert(transition, (change.clone(), shared));
         Some(shared)
     }
 
@@ -119,7 +121,7 @@ impl Cache {
 #[derive(Clone, Default)]
 pub(super) struct SwarmMembers {
     /// Indexed by [`SharedSet::slot`].
-    sets: Vec<Option<Arc<SharedSet>>>,
+    sets: Vec<Option<&'static SharedSet>>,
     len: usize,
     /// The XOR of the first bytes of the digests of all sets.
     checksum: u64,
@@ -148,27 +150,27 @@ impl SwarmMembers {
         root
     }
 
-    fn get(&self, slot: usize) -> Option<&Arc<SharedSet>> {
-        self.sets.get(slot)?.as_ref()
+    fn get(&self, slot: usize) -> Option<&'static SharedSet> {
+        *self.sets.get(slot)?
     }
 
-    /// Returns the digest of the set that `new` would replace.
-    pub(super) fn base_of(&self, new: &SharedSet) -> Option<Digest> {
-        self.get(new.slot).map(|old| old.digest())
+    /// Returns the address of the state that `new` would replace.
+    pub(super) fn base_of(&self, new: &SharedSet) -> Option<usize> {
+        self.get(new.slot).map(|old| std::ptr::from_ref(old).addr())
     }
 
     /// Returns the digest of a set.
     pub(super) fn digest_of(&self, name: &str) -> Option<Digest> {
-        self.get(*CACHE.lock().slots.get(name)?).map(|set| set.digest())
+        self.get(*CACHE.lock().slots.get(name)?).map(SharedSet::digest)
     }
 
     /// Returns the result of a change other than a drop, or `None` if the base or the digest does not match.
-    pub(super) fn verify(&self, name: &Arc<str>, change: &MembersChange, digest: Prefix) -> Option<Arc<SharedSet>> {
+    pub(super) fn verify(&self, name: &Arc<str>, change: &MembersChange, digest: Prefix) -> Option<&'static SharedSet> {
         CACHE.lock().result(self, name, change, digest)
     }
 
     /// Stores a set, and returns its old and new serial numbers.
-    pub(super) fn insert(&mut self, new: Arc<SharedSet>) -> (u64, u64) {
+    pub(super) fn insert(&mut self, new: &'static SharedSet) -> (u64, u64) {
         let now = new.serial;
         (self.replace(new.slot, Some(new)).map_or(0, |old| old.serial), now)
     }
@@ -179,7 +181,7 @@ impl SwarmMembers {
         }
     }
 
-    fn replace(&mut self, slot: usize, new: Option<Arc<SharedSet>>) -> Option<Arc<SharedSet>> {
+    fn replace(&mut self, slot: usize, new: Option<&'static SharedSet>) -> Option<&'static SharedSet> {
         self.sets.resize(self.sets.len().max(slot + 1), None);
         self.len += usize::from(new.is_some());
         let old = std::mem::replace(&mut self.sets[slot], new);
