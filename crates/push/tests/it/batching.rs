@@ -486,6 +486,7 @@ fn an_agent_lists_any_number_of_sets_with_the_longest_names() {
 fn new_pods_share_the_small_changes_that_their_first_configuration_waits_for() {
     let mut fleet = Fleet::new(1).with_sizes(limits::Sizes { member_batch: 1, ..Default::default() });
     fleet.publish(route(0));
+    let _opens_the_load_gate = Pair::new(&mut fleet);
     let mut pairs = [(); 2].map(|()| Pair::open(0, Volume::default()));
     for pair in &mut pairs {
         pair.reply(&mut fleet);
