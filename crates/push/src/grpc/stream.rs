@@ -21,12 +21,31 @@ pub(super) const WRITE_BYTES: usize = 4 * 1024;
 pub(super) struct Reader {
     stream: RecvStream,
     decoder: Decoder,
+    /// See [`Reader::buffer_frames`].
+    unread: Vec<u8>,
 }
 
 impl Reader {
     /// Creates a reader for messages of at most `limit` bytes.
     pub(super) fn new(stream: RecvStream, limit: usize) -> Reader {
-        Reader { stream, decoder: Decoder::new(limit) }
+        Reader { stream, decoder: Decoder::new(limit), unread: Vec::new() }
+    }
+
+    /// Copies the frames that have arrived, without opening the flow control window. A caller that leaves messages
+    /// unread must do so, because even a frame of one byte keeps a whole read buffer of `h2` alive.
+    #[cfg(feature = "server")]
+    pub(super) fn buffer_frames(&mut self, context: &mut Context<'_>) {
+        // The next read reports the end of the stream.
+        while let Poll::Ready(Some(Ok(data))) = self.stream.poll_data(context) {
+            self.unread.extend_from_slice(&data);
+        }
+    }
+
+    fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, h2::Error>>> {
+        if self.unread.is_empty() {
+            return self.stream.poll_data(context);
+        }
+        Poll::Ready(Some(Ok(std::mem::take(&mut self.unread).into())))
     }
 
     /// Returns the next message, or `None` at the end of the stream.
@@ -38,7 +57,7 @@ impl Reader {
             if let Some(message) = self.decoder.decode().map_err(|InvalidMessage| Reason::PROTOCOL_ERROR)? {
                 return Poll::Ready(Ok(Some(message)));
             }
-            let Some(data) = ready!(self.stream.poll_data(context)).transpose()? else { return Poll::Ready(Ok(None)) };
+            let Some(data) = ready!(self.poll_data(context)).transpose()? else { return Poll::Ready(Ok(None)) };
             // This fails only if the stream is closed, which the next read reports.
             let _ = self.stream.flow_control().release_capacity(data.len());
             self.decoder.push(data);

@@ -27,9 +27,11 @@ use rustls_pki_types::CertificateDer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
+use tokio_rustls::client::TlsStream;
 use zeroize::Zeroizing;
 
 use crate::model::Volume;
+use crate::server_session::resident_mib;
 
 /// A timeout that only a hanging test reaches.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -779,7 +781,7 @@ async fn the_tls_handshake_and_the_stream_each_have_a_timeout() {
 }
 
 /// Connects with a certificate and waits for the controller's HTTP/2 settings, but opens no stream.
-async fn idle_connection(controller: &Controller, own: &Credentials) -> impl tokio::io::AsyncRead + use<> {
+async fn idle_connection(controller: &Controller, own: &Credentials) -> TlsStream<tokio::net::TcpStream> {
     let config = Arc::new(tls::client(&own.ca_bundle, Some((&own.chain, &own.key))).unwrap());
     let name = rustls_pki_types::ServerName::try_from(CONTROLLER_NAME).unwrap();
     let tcp = tokio::net::TcpStream::connect(controller.push).await.unwrap();
@@ -962,4 +964,51 @@ async fn publications_are_sent_without_a_timer_delay() {
     // This takes about 0.25 ms on an idle machine. The shortest session timer is 50 ms.
     assert!(each < Duration::from_millis(25), "{each:?} for each publication");
     eprintln!("{each:?} from a publication to the agent's application");
+}
+
+/// Encodes an HTTP/2 frame (RFC 9113, section 4.1).
+fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
+    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags, 0, 0, 0, stream], payload].concat()
+}
+
+/// Encodes a short gRPC message.
+fn prefixed(message: ToController) -> Vec<u8> {
+    let bytes = AgentMessage { message: Some(message), ..Default::default() }.encode_to_vec();
+    [&[0, 0, 0, 0, bytes.len() as u8], &bytes[..]].concat()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_unread_frames_of_a_throttled_agent_take_only_their_own_size() {
+    let controller = Controller::start(&[]).await;
+    controller.publish("a", "1");
+    let path = server::Method::Sync.path();
+    // POST, https and the path (RFC 7541, appendix A).
+    let headers = [&[0x83, 0x87, 4, path.len() as u8], path.as_bytes()].concat();
+    let hello =
+        proto::v1::Hello { protocol_min: 2, protocol_max: 2, member_root: vec![0; 32].into(), ..Default::default() };
+    let ack = prefixed(ToController::MembersAck(proto::v1::MembersAck { seq: 0 }));
+    let start = [
+        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
+        frame(4, 0, 0, &[]),
+        frame(4, 1, 0, &[]),
+        frame(1, 4, 1, &headers),
+        frame(0, 0, 1, &prefixed(ToController::Hello(hello))),
+        frame(0, 0, 1, &ack.repeat(2_100)),
+    ];
+    // The second frame has an unknown type, so flow control does not count it.
+    let small_and_large = [frame(0, 0, 1, &ack.repeat(40)), frame(0x55, 0, 0, &[0; 16_384])].concat();
+
+    let before = resident_mib();
+    let mut connections = Vec::new();
+    for number in 0..16 {
+        let mut connection = idle_connection(&controller, &controller.good(&format!("uid-{number}"))).await;
+        connection.write_all(&start.concat()).await.unwrap();
+        for _ in 0..1_600 {
+            within("a write", connection.write_all(&small_and_large)).await.unwrap();
+        }
+        connections.push(connection);
+    }
+    let growth = resident_mib().saturating_sub(before);
+    assert!(growth < 64, "{growth} MiB");
+    assert!(!controller.handler.events.lock().unwrap().iter().any(|(_, _, event)| matches!(event, Event::Closed(_))));
 }

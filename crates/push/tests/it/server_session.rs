@@ -1375,7 +1375,7 @@ fn a_recreated_fleet_continues_its_generation() {
     assert_eq!(fleet.generation_of(&Key::new("fragment", "a")), Some(1));
 }
 
-fn resident_mib() -> usize {
+pub(crate) fn resident_mib() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
     kib.unwrap().trim().parse::<usize>().unwrap() / 1024

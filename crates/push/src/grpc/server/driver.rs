@@ -32,6 +32,10 @@ const TICK: Duration = Duration::from_millis(50);
 /// wait so long for its turn that its agent would miss the heartbeats and reconnect.
 const UPDATES_PER_POLL: u64 = 128;
 
+/// How long a session handles messages in one turn, and after its connection has closed.
+const READ_TIME: Duration = Duration::from_millis(2);
+const LAST_READ_TIME: Duration = Duration::from_millis(100);
+
 /// The state that all sessions of a listener share.
 pub(super) struct Listener<H> {
     pub(super) handler: Arc<H>,
@@ -171,9 +175,8 @@ impl<H: SessionHandler> Driver<H> {
         Poll::Pending
     }
 
-    /// Unregisters the session and ends its response.
-    pub(super) fn finish(mut self) -> SyncStream {
-        self.stream.finish();
+    /// Unregisters the session and returns its stream.
+    pub(super) fn into_stream(self) -> SyncStream {
         self.stream
     }
 
@@ -185,7 +188,7 @@ impl<H: SessionHandler> Driver<H> {
             self.step(Input::Supersede);
         }
         if ready & (STREAM | TIMER) != 0 {
-            self.read().map_err(|Closed| Close::Gone)?;
+            self.read(READ_TIME).map_err(|Closed| Close::Gone)?;
         }
         if ready & TIMER != 0 {
             let now = Instant::now();
@@ -205,7 +208,7 @@ impl<H: SessionHandler> Driver<H> {
         }
         if ready & CONNECTION != 0 && self.poll_connection(http2).is_ready() {
             // Messages that arrived before the connection closed still count.
-            let _ = self.read();
+            let _ = self.read(LAST_READ_TIME);
             return Err(Close::Gone);
         }
         Ok(())
@@ -225,15 +228,15 @@ impl<H: SessionHandler> Driver<H> {
         Poll::Ready(())
     }
 
-    /// Passes the agent's messages to the session, as far as the rate limit allows.
-    fn read(&mut self) -> Result<(), Closed> {
+    /// Passes the agent's messages to the session, as far as the rate limit and `time` allow.
+    fn read(&mut self, time: Duration) -> Result<(), Closed> {
         // Each update of a batch may need a response of its own.
         let now = Instant::now();
         let sent = self.sent + self.state.session.member_updates_sent();
         loop {
             self.throttled_until = self.rate_limit.until(now, sent);
             if self.throttled_until.is_some() {
-                return Ok(());
+                break;
             }
             let Poll::Ready(mut message) = self.stream.poll_message(&mut Context::from_waker(&self.stream_waker))?
             else {
@@ -245,7 +248,14 @@ impl<H: SessionHandler> Driver<H> {
                 self.listener.handler.measure(&self.context, self.registered.number, measurement);
             }
             self.step(Input::Received(message));
+
+            if now.elapsed() >= time {
+                self.registered.signal.notify(STREAM);
+                break;
+            }
         }
+        self.stream.buffer_frames(&mut Context::from_waker(&self.stream_waker));
+        Ok(())
     }
 
     /// Sends all ready messages. Each is built only when the stream can accept it; until then this returns `Pending`.

@@ -91,18 +91,16 @@ pub async fn serve<H: SessionHandler>(
     }
 }
 
-/// Serves one session at a time. The futures that open them are boxed, so that the long-lived task stays small.
+/// Serves one session. The futures that open it are boxed, so that the long-lived task stays small.
 async fn serve_connection<H: SessionHandler>(connection: Box<Connection>, listener: Arc<Listener<H>>) {
     let peer = connection.connect_info();
     let Ok(Ok(mut http2)) = Box::pin(timeout(OPEN, sync_stream::handshake(connection))).await else { return };
-    // Dropping a finished stream would reset it.
-    let mut finished = None;
-    loop {
-        let limit = if finished.is_some() { GRACE } else { OPEN };
-        let Ok(Some(mut driver)) = Box::pin(timeout(limit, open(&mut http2, &peer, &listener))).await else { return };
-        poll_fn(|context| driver.poll(&mut http2, context)).await;
-        finished = Some(driver.finish());
-    }
+    let Ok(Some(mut driver)) = Box::pin(timeout(OPEN, open(&mut http2, &peer, &listener))).await else { return };
+    poll_fn(|context| driver.poll(&mut http2, context)).await;
+
+    // Further requests are reset, because a new session would have a new rate limit.
+    let _finished = driver.into_stream().finish();
+    let _ = timeout(GRACE, async { while let Some(Ok(_)) = http2.accept().await {} }).await;
 }
 
 /// Rejects requests until one is authorized. Returns `None` if the connection closes.

@@ -14,7 +14,7 @@ use crate::grpc::stream::{self, CONTENT_TYPE, Reader, SEND_BUFFER};
 use crate::grpc::{CONNECTION_WINDOW, HEADERS, STREAM_WINDOW};
 use crate::limits;
 
-/// Maximum concurrent streams per connection: one that is served, and one that has finished.
+/// Maximum concurrent streams per connection: one that is served, and one that was rejected.
 const STREAMS: u32 = 2;
 
 /// An HTTP/2 connection of the push listener.
@@ -54,6 +54,11 @@ impl SyncStream {
         self.receive.poll_message(context).map(|message| message.ok().flatten().ok_or(Closed))
     }
 
+    /// See [`Reader::buffer_frames`].
+    pub(super) fn buffer_frames(&mut self, context: &mut Context<'_>) {
+        self.receive.buffer_frames(context);
+    }
+
     /// Waits until the flow control window and the send buffer both have room.
     pub(super) fn poll_writable(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Closed>> {
         stream::poll_writable(&mut self.send, context).map_err(|_| Closed)
@@ -65,11 +70,12 @@ impl SyncStream {
         self.send.send_data(data, false).map_err(|_| Closed)
     }
 
-    /// Ends the response with the status OK.
-    pub(super) fn finish(&mut self) {
+    /// Ends the response with the status OK, and discards further input. Dropping the result resets the stream.
+    pub(super) fn finish(mut self) -> SendStream<Bytes> {
         let mut trailers = HeaderMap::new();
         trailers.insert("grpc-status", HeaderValue::from_static("0"));
         // The peer may have reset the stream.
         let _ = self.send.send_trailers(trailers);
+        self.send
     }
 }
