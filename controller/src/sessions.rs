@@ -184,6 +184,10 @@ impl SessionHandler for Sessions {
         self.is_member(agent)
     }
 
+    fn is_tenant(&self, agent: &AgentIdentity) -> bool {
+        convert::fleet_name(&agent.fleet).gateway().is_some()
+    }
+
     fn expected_agents(&self) -> usize {
         self.publisher.report.read(|report| report.proxies().fleets().values().map(|fleet| fleet.agents.len()).sum())
     }

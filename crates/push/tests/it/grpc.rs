@@ -63,6 +63,10 @@ impl SessionHandler for TestHandler {
         [FleetId::new("scalws", "default"), FleetId::new("tenant", "gateway")].contains(&agent.fleet)
     }
 
+    fn is_tenant(&self, agent: &AgentIdentity) -> bool {
+        agent.fleet.namespace == "tenant"
+    }
+
     fn role(&self) -> watch::Receiver<Role> {
         self.role.subscribe()
     }

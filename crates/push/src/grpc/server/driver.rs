@@ -175,8 +175,11 @@ impl<H: SessionHandler> Driver<H> {
         Poll::Pending
     }
 
-    /// Unregisters the session and returns its stream.
-    pub(super) fn into_stream(self) -> SyncStream {
+    /// Closes the session if it is still open, unregisters it and returns its stream.
+    pub(super) fn into_stream(mut self) -> SyncStream {
+        if self.state.session.closed().is_none() {
+            self.step(Input::Ended(Close::Gone));
+        }
         self.stream
     }
 

@@ -36,6 +36,12 @@ pub trait SessionHandler: Send + Sync + 'static {
         true
     }
 
+    /// Returns whether a tenant controls the agent's pod. Such agents share a CPU budget per namespace.
+    fn is_tenant(&self, agent: &AgentIdentity) -> bool {
+        let _ = agent;
+        false
+    }
+
     /// Returns the number of agents that are connected or known to run. Called for each new connection.
     fn expected_agents(&self) -> usize {
         0

@@ -3,6 +3,7 @@
 pub mod accept;
 mod auth_layer;
 mod authenticated;
+mod cpu_budget;
 mod driver;
 pub mod enroll;
 mod handler;
@@ -30,6 +31,7 @@ use tonic::transport::server::Connected;
 use crate::grpc::tls::TlsSlot;
 use crate::limits;
 use accept::{ClientCertificate, Connection, Limits, Peer, accept};
+use cpu_budget::CpuBudgets;
 use driver::{Driver, Listener};
 use registry::Sessions;
 use sync_stream::{Http2, SyncStream};
@@ -74,10 +76,19 @@ pub async fn serve<H: SessionHandler>(
     });
     let handler = Arc::clone(&shared.handler);
     let is_authorized = move |agent: &_| handler.is_authorized(agent);
-    let (ready, mut connections) = mpsc::channel(64);
+    let (ready, mut connections) = mpsc::channel::<std::io::Result<Connection>>(64);
     let spawn = async {
+        let mut budgets = CpuBudgets::default();
         while let Some(Ok(connection)) = connections.recv().await {
-            tokio::spawn(serve_connection(Box::new(connection), Arc::clone(&shared)));
+            let Peer { verified, abort, .. } = connection.connect_info();
+            let task = serve_connection(Box::new(connection), Arc::clone(&shared));
+            if let Some(ClientCertificate { identity, .. }) = verified
+                && shared.handler.is_tenant(&identity)
+            {
+                tokio::spawn(budgets.of(&identity.fleet.namespace).run(abort, task));
+            } else {
+                tokio::spawn(task);
+            }
         }
     };
     tokio::select! {
@@ -91,16 +102,21 @@ pub async fn serve<H: SessionHandler>(
     }
 }
 
-/// Serves one session. The futures that open it are boxed, so that the long-lived task stays small.
+/// Serves one session. The future that opens it is boxed, so that the long-lived task stays small.
 async fn serve_connection<H: SessionHandler>(connection: Box<Connection>, listener: Arc<Listener<H>>) {
     let peer = connection.connect_info();
-    let Ok(Ok(mut http2)) = Box::pin(timeout(OPEN, sync_stream::handshake(connection))).await else { return };
-    let Ok(Some(mut driver)) = Box::pin(timeout(OPEN, open(&mut http2, &peer, &listener))).await else { return };
-    poll_fn(|context| driver.poll(&mut http2, context)).await;
+    let opening = async {
+        let mut http2 = timeout(OPEN, sync_stream::handshake(connection)).await.ok()?.ok()?;
+        let driver = timeout(OPEN, open(&mut http2, &peer, &listener)).await.ok()??;
+        Some((http2, driver))
+    };
+    let Some((mut http2, mut driver)) = Box::pin(peer.abort.unless_aborted(opening)).await.flatten() else { return };
+    peer.abort.unless_aborted(poll_fn(|context| driver.poll(&mut http2, context))).await;
 
     // Further requests are reset, because a new session would have a new rate limit.
     let _finished = driver.into_stream().finish();
-    let _ = timeout(GRACE, async { while let Some(Ok(_)) = http2.accept().await {} }).await;
+    let closed = async { while let Some(Ok(_)) = http2.accept().await {} };
+    peer.abort.unless_aborted(timeout(GRACE, closed)).await;
 }
 
 /// Rejects requests until one is authorized. Returns `None` if the connection closes.

@@ -31,6 +31,15 @@ impl AbortHandle {
         if self.0.poll_is_set(context, ABORT) { Poll::Ready(()) } else { Poll::Pending }
     }
 
+    /// Runs `future` until it completes, or returns `None` after an abort.
+    pub(super) async fn unless_aborted<F: Future>(&self, future: F) -> Option<F::Output> {
+        tokio::select! {
+            biased;
+            () = self.aborted() => None,
+            output = future => Some(output),
+        }
+    }
+
     pub(super) async fn aborted(&self) {
         std::future::poll_fn(|context| self.poll_aborted(context)).await;
     }

@@ -120,11 +120,7 @@ impl Slot {
     /// Runs `future` until it completes, or returns `None` when the connection is evicted. The caller must then close
     /// the connection and drop the slot.
     pub async fn unless_evicted<F: Future>(&self, future: F) -> Option<F::Output> {
-        tokio::select! {
-            biased;
-            () = self.abort.aborted() => None,
-            output = future => Some(output),
-        }
+        self.abort.unless_aborted(future).await
     }
 }
 
