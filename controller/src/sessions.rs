@@ -15,7 +15,7 @@ use translate::FleetName;
 
 use crate::auth::{Membership, Progress};
 use crate::fleets::convert;
-use crate::leader::epoch::Epochs;
+use crate::leader::epoch::{Epochs, RaiseBackoff};
 use crate::leader::leadership::Leadership;
 use crate::pipeline::Publisher;
 use crate::report::{AgentEvent, Rejection};
@@ -51,12 +51,13 @@ pub struct Sessions {
     lead: Leadership,
     membership: Option<Membership>,
     sent: SentBytes,
+    tenant_raises: Mutex<RaiseBackoff>,
 }
 
 impl Sessions {
     /// Creates the handler. Without `membership`, a valid certificate is sufficient authorization.
     pub fn new(publisher: Publisher, lead: Leadership, membership: Option<Membership>, sent: SentBytes) -> Sessions {
-        Sessions { publisher, lead, membership, sent }
+        Sessions { publisher, lead, membership, sent, tenant_raises: Mutex::default() }
     }
 
     /// Returns a fleet's timeline, creating it for the first agent so that unused fleets cost no series.
@@ -226,6 +227,12 @@ impl SessionHandler for Sessions {
                 self.publisher.report.add_traffic_sample(fleet, (agent.uid.clone(), applied, sample));
             }
             Event::MembersStillRefused(sets) => record(AgentEvent::MembersStillRejected(sets)),
+            Event::EpochReported(epoch) if self.is_tenant(agent) => {
+                let allowed = self.tenant_raises.lock().report(epoch, Instant::now());
+                if let Some(epoch) = allowed {
+                    self.raise_epoch(epoch);
+                }
+            }
             Event::EpochReported(epoch) => self.raise_epoch(epoch),
             Event::EpochRejected(epoch) => {
                 tracing::error!(
@@ -343,6 +350,28 @@ mod tests {
             let names = (0..pods).map(|pod: usize| (pod.to_string(), Default::default()));
             publisher.report.set_expected_pods(&fleet, names.collect());
             assert_eq!((sessions.expected_agents(), sessions.heartbeat_ms()), (pods, heartbeat_ms));
+        }
+    }
+
+    #[test]
+    fn only_the_agent_of_a_gateway_waits_for_a_second_raise_of_the_epoch() {
+        for (fleet, expected) in [("public", 9), ("gateway_shop_0123456789", 5)] {
+            let registry = &mut Registry::default();
+            let (highest, raised) = watch::channel(0);
+            let lead = Leadership {
+                role: watch::Sender::new(Role::Leading),
+                term: Arc::new(Term::endless()),
+                epochs: Epochs::Lease(highest),
+                heartbeat_ms: None,
+            };
+            let sessions = Sessions::new(Publisher::new([], 1, registry), lead, None, SentBytes::new(registry));
+            let agent = AgentIdentity::new(pki::FleetId::new("edge", fleet), "proxy", "uid").unwrap();
+            let context = sessions.admit(&agent).unwrap().context;
+
+            for epoch in [5, 9] {
+                sessions.event(&agent, &context, 1, Event::EpochReported(epoch));
+            }
+            assert_eq!(*raised.borrow(), expected, "{fleet}");
         }
     }
 

@@ -6,6 +6,7 @@
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use rustix::fs::{FlockOperation, flock};
 use tokio::sync::watch;
@@ -105,6 +106,37 @@ pub enum Epochs {
     Lease(watch::Sender<u64>),
 }
 
+/// Followers must see each raise before the next, because they ignore an epoch that jumps too far.
+const FIRST_RAISE_DELAY: Duration = Duration::from_secs(10);
+const MAX_RAISE_DELAY: Duration = Duration::from_secs(3600);
+
+/// Limits how often the agents of tenants raise the epoch, because each raise pauses all fleets. An honest agent is ahead
+/// only after the stored epoch was lost, and repeats its report until it is served.
+#[derive(Debug, Default)]
+pub(crate) struct RaiseBackoff {
+    /// The highest report. A raise covers all reports so far, so that no tenant can take another's turn.
+    highest: u64,
+    /// The report that the last raise covered, and its time.
+    last: Option<(u64, Instant)>,
+    delay: Duration,
+}
+
+impl RaiseBackoff {
+    /// Returns the epoch to move beyond, or `None` if the agent must wait.
+    pub(crate) fn report(&mut self, reported: u64, now: Instant) -> Option<u64> {
+        self.highest = self.highest.max(reported);
+        match self.last {
+            Some((epoch, _)) if reported <= epoch => return Some(epoch),
+            Some((_, at)) if now < at + self.delay => return None,
+            _ => {}
+        }
+
+        self.last = Some((self.highest, now));
+        self.delay = (self.delay * 2).clamp(FIRST_RAISE_DELAY, MAX_RAISE_DELAY);
+        Some(self.highest)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,6 +149,19 @@ mod tests {
         assert_eq!(counter.raise(0).unwrap(), 2);
         assert_eq!(counter.raise(40).unwrap(), 41);
         assert_eq!(Counter::new(dir.path()).raise(3).unwrap(), 42);
+    }
+
+    #[test]
+    fn tenants_raise_the_epoch_ever_more_rarely_and_each_raise_covers_all_reports() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut backoff = RaiseBackoff::default();
+        let raises: Vec<_> = (0..10_000).filter_map(|second| backoff.report(second, at(second))).collect();
+        assert_eq!(raises, [0, 10, 30, 70, 150, 310, 630, 1_270, 2_550, 5_110, 8_710]);
+
+        assert_eq!(backoff.report(50_000, at(10_000)), None);
+        assert_eq!(backoff.report(9_000, at(20_000)), Some(50_000));
+        assert_eq!(backoff.report(50_000, at(20_000)), Some(50_000), "a failed raise is retried");
     }
 
     #[test]
