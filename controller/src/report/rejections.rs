@@ -23,13 +23,13 @@ impl Agent {
     pub(super) fn record_rejection(&mut self, fleet: &FleetName, agent: &str, rejection: Rejection) {
         tracing::warn!(
             agent, %fleet, version = %rejection.version, code = %rejection.code, transient = rejection.transient,
-            repeats = rejection.transient, why = rejection.message, "agent rejected a generation"
+            repeats = true, why = rejection.message, "agent rejected a generation"
         );
         self.refused = Some(rejection);
     }
 
     pub(super) fn record_rejected_set(&mut self, fleet: &FleetName, agent: &str, set: String, message: String) {
-        tracing::warn!(agent, %fleet, set, why = message, "agent rejected a member set");
+        tracing::warn!(agent, %fleet, set, why = message, repeats = true, "agent rejected a member set");
         if self.refused_sets.len() < limits::NOT_LIVE {
             self.refused_sets.insert(set, message);
         }
@@ -121,12 +121,12 @@ impl Report {
                     .collect();
                 tracing::warn!(
                     agent = agent_name, resource, code = %entry.code, objects = objects.join(" "),
-                    why = entry.message, "resource is not live"
+                    why = entry.message, repeats = true, "resource is not live"
                 );
             }
         }
         for resource in old.keys().filter(|resource| !agent.not_live.contains_key(*resource)) {
-            tracing::info!(agent = agent_name, resource, "resource recovered or was removed");
+            tracing::info!(agent = agent_name, resource, repeats = true, "resource recovered or was removed");
         }
     }
 }

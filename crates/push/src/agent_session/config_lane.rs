@@ -332,10 +332,13 @@ impl ConfigLane {
     /// Sends the latest ACK with the given not-live list.
     pub(super) fn send_ack(&self, not_live: &[NotLive], out: &mut Vec<Effect>) {
         let Some((version, root, timings)) = &self.last_ack else { return };
+
+        // In a long list, the names matter more than the messages.
+        let text = limits::TEXT.min(limits::AGENT_LIST / 4 / not_live.len().clamp(1, limits::NOT_LIVE));
         let entry = |entry: &NotLive| proto::v1::NotLive {
             resource: wire::truncate(entry.resource.clone(), 2 * limits::NAME),
             code: wire::truncate(entry.code.clone(), 64),
-            message: wire::truncate(entry.message.clone(), limits::TEXT),
+            message: wire::truncate(entry.message.clone(), text),
         };
         let applied = Applied {
             version: Some(version.to_wire()),
