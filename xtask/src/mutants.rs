@@ -57,8 +57,7 @@ fn copy_tree() -> Result<PathBuf> {
 }
 
 fn build(tree: &Path) -> Result<Vec<Test>> {
-    // Some bugs take dozens of seeds, which outweighs the build time.
-    let mut build = cargo(["build", "--workspace", "--test=sim", "--config=profile.dev.opt-level=1"]);
+    let mut build = cargo(["build", "--package", "e2e", "--test", "sim"]);
     build.current_dir(tree).env("CARGO_TARGET_DIR", tree.with_file_name("target"));
     discovery::list(build)
 }
@@ -79,7 +78,7 @@ pub(crate) fn run(names: &[String]) -> Result<()> {
     let tree = copy_tree()?;
     let mut tests = build(&tree)?;
     tests.retain(|test| test.matches(&filters.concat()));
-    // This runs only a few seeds. The `sim` job runs all of them without a patch.
+    // Unoptimized, 100 seeds that pass take many minutes. The `sim` job runs them without a patch.
     Runner { jobs: 2, timeout: TIMEOUT, env: &[] }.run(&tests)?;
 
     let mut survivors = Vec::new();
