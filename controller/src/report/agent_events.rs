@@ -121,6 +121,9 @@ impl Report {
                     }
                     agent.connected = false;
                     agent.has_stream = false;
+                    if name.gateway().is_some() {
+                        agent.forget_failed_resources();
+                    }
                     recount(applied_counts, previous, agent);
                     if !*has_expected_pods {
                         prune_disconnected(agents, applied_counts);
@@ -208,6 +211,22 @@ mod tests {
         assert_eq!(report.proxies.fleets[&fleet].agents["new"].lag_us, Some(30), "since it came");
         report.record(&fleet, "new", 5_040, applied(2));
         assert_eq!(report.proxies.fleets[&fleet].agents["new"].lag_us, Some(40), "since the publication");
+    }
+
+    #[test]
+    fn the_rejections_of_a_gateways_agent_are_freed_with_its_stream_and_still_count() {
+        let fleet = FleetName::new("shop", "gateway_web_0123456789");
+        let mut report = Report::default();
+        report.add_fleet(&fleet, Version::new(1, 0));
+        for event in [
+            AgentEvent::Welcomed { session: 1 },
+            AgentEvent::MembersRejected { set: "set".to_owned(), message: "no".to_owned() },
+            AgentEvent::Disconnected { session: 1, why: "ended".to_owned(), silent: false },
+        ] {
+            report.record(&fleet, "pod", 0, event);
+        }
+        let agent = &report.proxies.fleets[&fleet].agents["pod"];
+        assert!(agent.refused_sets.is_empty() && agent.not_live_truncated);
     }
 
     #[test]

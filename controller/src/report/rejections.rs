@@ -28,6 +28,14 @@ impl Agent {
         self.refused = Some(rejection);
     }
 
+    /// Frees the lists that count against a tenant's memory budget only while the stream is open. The agent reports them
+    /// again on its next stream.
+    pub(super) fn forget_failed_resources(&mut self) {
+        self.not_live_truncated |= !self.not_live.is_empty() || !self.refused_sets.is_empty();
+        self.not_live.clear();
+        self.refused_sets.clear();
+    }
+
     pub(super) fn record_rejected_set(&mut self, fleet: &FleetName, agent: &str, set: String, message: String) {
         tracing::warn!(agent, %fleet, set, why = message, repeats = true, "agent rejected a member set");
         if self.refused_sets.len() < limits::NOT_LIVE {

@@ -25,6 +25,8 @@ pub const CONTENT: usize = MESSAGE - 64 * 1024;
 pub const AGENT_MESSAGE: usize = 256 * 1024;
 /// Maximum size of a list in such a message, leaving room for the other fields.
 pub const AGENT_LIST: usize = AGENT_MESSAGE - 32 * 1024;
+/// The approximate bytes that an entry of a map takes beside its text.
+pub const ENTRY_OVERHEAD: usize = 128;
 /// Default heartbeat interval.
 pub const HEARTBEAT_MS: u64 = 5_000;
 /// Range of heartbeat intervals that a controller can use. Agents also accept longer ones.
@@ -144,7 +146,7 @@ impl Default for Sizes {
             member_roots: 4_096,
             bucket_digests: 8_192,
             sent_versions: 65_536,
-            stray_sets: 4_096,
+            stray_sets: 16_384,
         }
     }
 }

@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 
 use super::Resource;
 use super::encoding::{Encoded, encode_change};
+use crate::limits::ENTRY_OVERHEAD;
 use crate::secret::Secret;
 
 /// The number of chunks that a delta keeps. Keeping all of a full transfer would store every body twice.
@@ -28,6 +29,7 @@ pub struct Frames {
     /// The first chunks, which sessions share.
     kept: Vec<OnceLock<Bytes>>,
     holds_secrets: bool,
+    memory: usize,
     /// The secrets referenced by the puts. An agent may request only these.
     secrets: BTreeMap<Digest, Secret>,
 }
@@ -61,6 +63,11 @@ impl Frames {
     /// Returns the number of secrets, puts and removals.
     pub fn items(&self) -> usize {
         self.items.len()
+    }
+
+    /// Estimates the bytes that the delta takes beside the fleet's own data.
+    pub fn memory(&self) -> usize {
+        self.memory
     }
 
     /// Returns the number of chunks.
@@ -225,11 +232,13 @@ impl Builder {
             .collect();
         let chunks = end.div_ceil(chunk_bytes as u64) as usize;
         let kept = (0..chunks.min(KEPT_CHUNKS)).map(|_| OnceLock::new()).collect();
+        let copied: usize = items.iter().filter(|item| matches!(item, Encoded::Bytes(_))).map(Encoded::len).sum();
+        let memory = copied + items.len() * ENTRY_OVERHEAD + (end as usize).min(KEPT_CHUNKS * chunk_bytes);
         let base = self.base;
         let root = self.root;
         let replaced = self.replaced;
         let secrets = self.secrets;
-        Frames { base, root, replaced, items, ends, chunks, chunk_bytes, kept, holds_secrets, secrets }
+        Frames { base, root, replaced, items, ends, chunks, chunk_bytes, kept, holds_secrets, memory, secrets }
     }
 }
 
@@ -245,8 +254,7 @@ pub(super) enum FrameKey {
 #[derive(Default)]
 pub(super) struct FrameCache {
     frames: BTreeMap<FrameKey, Weak<Frames>>,
-    /// Keeps the deltas of at most [`KEPT_CHUNKS`] alive. A larger one, which may list every resource, is shared only
-    /// while some session sends it.
+    /// Keeps deltas of at most [`KEPT_CHUNKS`] in total alive. Others are shared only while some session sends them.
     small: Vec<Arc<Frames>>,
 }
 
@@ -262,7 +270,9 @@ impl FrameCache {
         if self.frames.len() >= CACHED {
             self.clear();
         }
-        self.small.extend((frames.chunks <= KEPT_CHUNKS).then(|| Arc::clone(frames)));
+        if self.small.iter().map(|kept| kept.chunks).sum::<usize>() + frames.chunks <= KEPT_CHUNKS {
+            self.small.push(Arc::clone(frames));
+        }
         self.frames.insert(key, Arc::downgrade(frames));
     }
 

@@ -7,8 +7,8 @@ use proxy_api::{Digest, Key};
 
 use super::Fleet;
 
-/// Maximum number of quarantined leaves. The oldest are evicted first.
-const QUARANTINED: usize = 65_536;
+/// Maximum number of quarantined leaves. The oldest are evicted first. A tenant can fill this for each Gateway.
+const QUARANTINED: usize = 4_096;
 
 /// The quarantined leaves, and what is live on each agent.
 #[derive(Debug, Default)]

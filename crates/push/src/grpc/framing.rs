@@ -28,18 +28,28 @@ pub(super) struct Decoder {
     limit: usize,
     /// The rest of the latest frame.
     frame: Bytes,
+    /// Its original size, all of which stays allocated until the rest is decoded.
+    frame_size: usize,
     /// The start of a message that spans frames. It may contain a private key.
     partial: Zeroizing<Vec<u8>>,
 }
 
 impl Decoder {
     pub(super) fn new(limit: usize) -> Decoder {
-        Decoder { limit, frame: Bytes::new(), partial: Zeroizing::default() }
+        Decoder { limit, frame: Bytes::new(), frame_size: 0, partial: Zeroizing::default() }
     }
 
     /// Adds a frame. Call this only after [`Decoder::decode`] has returned `None`.
     pub(super) fn push(&mut self, frame: Bytes) {
+        self.frame_size = frame.len();
         self.frame = frame;
+    }
+
+    /// Returns the number of bytes that are kept for later messages.
+    #[cfg(feature = "server")]
+    pub(super) fn buffered(&self) -> usize {
+        let frame = if self.frame.is_empty() { 0 } else { self.frame_size };
+        frame + self.partial.capacity()
     }
 
     /// Returns the next message, or `None` if it is incomplete.

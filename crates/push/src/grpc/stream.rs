@@ -33,12 +33,15 @@ impl Reader {
 
     /// Copies the frames that have arrived, without opening the flow control window. A caller that leaves messages
     /// unread must do so, because even a frame of one byte keeps a whole read buffer of `h2` alive.
+    ///
+    /// Returns the number of buffered bytes.
     #[cfg(feature = "server")]
-    pub(super) fn buffer_frames(&mut self, context: &mut Context<'_>) {
+    pub(super) fn buffer_frames(&mut self, context: &mut Context<'_>) -> usize {
         // The next read reports the end of the stream.
         while let Poll::Ready(Some(Ok(data))) = self.stream.poll_data(context) {
             self.unread.extend_from_slice(&data);
         }
+        self.unread.capacity() + self.decoder.buffered()
     }
 
     fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, h2::Error>>> {

@@ -142,6 +142,14 @@ impl ConfigLane {
         }
     }
 
+    /// Returns this session's share of the memory of the transfer in flight.
+    pub(super) fn held_bytes(&self) -> usize {
+        let State::InFlight(flight) = &self.state else { return 0 };
+        let secrets = flight.pending_secrets.capacity() * size_of::<Digest>()
+            + flight.secret_chunks.capacity() * limits::SENT_CHUNK;
+        flight.frames.memory() / Arc::strong_count(&flight.frames) + secrets
+    }
+
     /// Returns until when heartbeats may be stuck behind a transfer on a slow link.
     pub(super) fn silent_until(&self) -> u64 {
         match &self.state {

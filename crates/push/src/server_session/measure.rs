@@ -62,6 +62,12 @@ impl ServerSession {
         self.lanes.as_ref().map_or(0, |lanes| lanes.members.seq())
     }
 
+    /// Estimates the bytes that the controller keeps because of what the agent has sent, or has not acknowledged.
+    pub fn held_bytes(&self) -> usize {
+        let lanes = self.lanes.as_ref().map_or(0, |lanes| lanes.config.held_bytes() + lanes.members.held_bytes());
+        lanes + self.not_live_bytes + self.rejection_bytes
+    }
+
     /// Returns the push that `message` starts. Call this right after [`ServerSession::poll`], before the fleet changes.
     pub fn push_of(&self, message: &ControllerMessage, fleet: &Fleet) -> Option<Push> {
         let remaining = match message.message.as_ref()? {

@@ -73,6 +73,8 @@ pub(super) struct MemberLane {
     /// The IDs of other sets to send in full even if unchanged.
     resend: IdSet,
     drops: BTreeMap<Arc<str>, PendingDrop>,
+    /// The length of the longest name that `drops` took from the agent's list. Other names are shared.
+    longest_listed: usize,
     /// Sets that the agent rejected. They are not resent until they change.
     refused: BTreeMap<Arc<str>, Digest>,
     /// Whether the last report to the handler included a rejected set.
@@ -113,6 +115,7 @@ impl MemberLane {
             initial: if began_empty { 0..sets.by_id().len() as u32 } else { 0..0 },
             resend: IdSet::default(),
             drops: BTreeMap::new(),
+            longest_listed: 0,
             refused: BTreeMap::new(),
             refusal_reported: false,
             too_large: Vec::new(),
@@ -131,6 +134,13 @@ impl MemberLane {
 
     pub(super) fn seq(&self) -> u64 {
         self.seq
+    }
+
+    /// Returns an upper estimate of the memory of the updates that wait to be sent or acknowledged.
+    pub(super) fn held_bytes(&self) -> usize {
+        let queued: u64 = self.queued.iter().map(UpdateBuffer::count).sum();
+        let entries = self.drops.len() + self.in_flight.len() + queued as usize;
+        entries * limits::ENTRY_OVERHEAD + self.drops.len() * self.longest_listed
     }
 
     /// Returns whether all changes up to this member version were sent.

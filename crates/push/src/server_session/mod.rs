@@ -16,8 +16,7 @@ use std::sync::Arc;
 use proto::v1::agent_message::Message as FromAgent;
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::{
-    AgentMessage, ControllerMessage, Heartbeat, MemberSets, MembersRefused, NotLeader, RetryAfter, Standby, Superseded,
-    Target, Unsure,
+    AgentMessage, ControllerMessage, Heartbeat, MemberSets, NotLeader, RetryAfter, Standby, Superseded, Target, Unsure,
 };
 use proxy_api::Digest;
 
@@ -79,6 +78,9 @@ pub struct ServerSession {
     /// When to ask again, while the session waits for a permit.
     permit_retry: Option<u64>,
     events: Vec<Event>,
+    /// Estimates of what the controller keeps of the latest not-live list, and of all rejections of member sets.
+    not_live_bytes: usize,
+    rejection_bytes: usize,
 }
 
 /// An admission permit. A transfer that outlasts it continues without one, so that slow or unresponsive agents cannot
@@ -136,6 +138,8 @@ impl ServerSession {
             permit: None,
             permit_retry: None,
             events: Vec::new(),
+            not_live_bytes: 0,
+            rejection_bytes: 0,
         }
     }
 
@@ -309,15 +313,7 @@ impl ServerSession {
             }
             FromAgent::MembersAck(ack) => lanes.members.acknowledge(ack.seq).map(|done| self.report_members(done)),
             FromAgent::MembersResync(resync) => lanes.members.resync(&resync.set_name, fleet),
-            FromAgent::MembersRefused(refused) => {
-                lanes.members.refuse(&refused.set_name, fleet)?;
-                let MembersRefused { set_name, code, message, .. } = refused;
-                let set = wire::truncate(set_name, limits::SET_NAME);
-                let code = wire::truncate(code, 64);
-                let message = wire::truncate(message, limits::TEXT);
-                self.events.push(Event::MembersRefused { set, code, message });
-                Ok(())
-            }
+            FromAgent::MembersRefused(refused) => self.members_refused(refused, fleet),
             FromAgent::HeartbeatReply(reply) => self.reply(now, reply, fleet),
             FromAgent::MemberBuckets(buckets) => {
                 lanes.members.buckets(&wire::buckets(&buckets.bucket_digests)?, fleet);

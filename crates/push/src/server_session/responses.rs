@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use proto::v1::{Applied, HeartbeatReply, Refused};
+use proto::v1::{Applied, HeartbeatReply, MembersRefused, Refused};
 use proxy_api::Digest;
 
 use super::config_lane::AckResult;
@@ -20,6 +20,11 @@ impl ServerSession {
         let not_live = wire::not_live(applied.not_live)?;
         if lanes.config.agent_applied(version, root, fleet)? == AckResult::Report {
             self.permit = None;
+            // The fleet and the handler keep three copies of each name.
+            self.not_live_bytes = not_live
+                .iter()
+                .map(|entry| 3 * (limits::ENTRY_OVERHEAD + entry.resource.len()) + entry.message.len())
+                .sum();
             fleet.agent_runs(&self.agent.uid, &root, not_live.iter().map(|entry| entry.resource.clone()));
             let timings = applied.timings.unwrap_or_default();
             self.events.push(Event::Applied { version, root, timings, not_live });
@@ -57,6 +62,18 @@ impl ServerSession {
             self.quarantine(&blamed, fleet);
         }
         self.events.push(Event::Refused { version, root, code, message, leaves, transient });
+        Ok(())
+    }
+
+    pub(super) fn members_refused(&mut self, refused: MembersRefused, fleet: &Fleet) -> Result<(), ProtocolError> {
+        let Some(lanes) = &mut self.lanes else { return Ok(()) };
+        lanes.members.refuse(&refused.set_name, fleet)?;
+
+        let set = wire::truncate(refused.set_name, limits::SET_NAME);
+        let code = wire::truncate(refused.code, 64);
+        let message = wire::truncate(refused.message, limits::TEXT);
+        self.rejection_bytes += 2 * limits::ENTRY_OVERHEAD + set.len() + message.len();
+        self.events.push(Event::MembersRefused { set, code, message });
         Ok(())
     }
 

@@ -981,24 +981,47 @@ fn prefixed(message: ToController) -> Vec<u8> {
     [&[0, 0, 0, 0, bytes.len() as u8], &bytes[..]].concat()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_unread_frames_of_a_throttled_agent_take_only_their_own_size() {
-    let controller = Controller::start(&[]).await;
-    controller.publish("a", "1");
+/// Returns the first bytes of an agent's connection.
+fn request_with_hello() -> Vec<u8> {
     let path = server::Method::Sync.path();
     // POST, https and the path (RFC 7541, appendix A).
     let headers = [&[0x83, 0x87, 4, path.len() as u8], path.as_bytes()].concat();
     let hello =
         proto::v1::Hello { protocol_min: 2, protocol_max: 2, member_root: vec![0; 32].into(), ..Default::default() };
-    let ack = prefixed(ToController::MembersAck(proto::v1::MembersAck { seq: 0 }));
-    let start = [
+    [
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
         frame(4, 0, 0, &[]),
         frame(4, 1, 0, &[]),
         frame(1, 4, 1, &headers),
         frame(0, 0, 1, &prefixed(ToController::Hello(hello))),
-        frame(0, 0, 1, &ack.repeat(2_100)),
-    ];
+    ]
+    .concat()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_that_fills_its_memory_budget_loses_only_the_streams_that_need_more() {
+    let controller = Controller::start(&[]).await;
+    controller.publish("a", "1");
+    let prefix = [&[0], &(push::limits::AGENT_MESSAGE as u32).to_be_bytes()[..], &[0]].concat();
+    let unfinished_message = [request_with_hello(), frame(0, 0, 1, &prefix)].concat();
+    let mut connections = Vec::new();
+    for number in 0..300 {
+        let mut connection = idle_connection(&controller, &controller.of_tenant("gateway", &number.to_string())).await;
+        connection.write_all(&unfinished_message).await.unwrap();
+        connections.push(connection);
+    }
+    controller.event("a stream is closed", |event| *event == Event::Closed(Close::Gone)).await;
+
+    let mut neighbor = TestAgent::connect(&controller, &controller.of_tenant("gateway", "honest")).await;
+    neighbor.until("the configuration", |volume| volume.applied.is_some()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_unread_frames_of_a_throttled_agent_take_only_their_own_size() {
+    let controller = Controller::start(&[]).await;
+    controller.publish("a", "1");
+    let ack = prefixed(ToController::MembersAck(proto::v1::MembersAck { seq: 0 }));
+    let start = [request_with_hello(), frame(0, 0, 1, &ack.repeat(2_100))];
     // The second frame has an unknown type, so flow control does not count it.
     let small_and_large = [frame(0, 0, 1, &ack.repeat(40)), frame(0x55, 0, 0, &[0; 16_384])].concat();
 

@@ -1411,3 +1411,28 @@ fn the_text_of_an_event_keeps_no_memory_beyond_its_limit() {
     let Some(Event::MembersRefused { set, code, message }) = fixture.events.last() else { panic!("no event") };
     assert!([set, code, message].iter().all(|text| text.capacity() <= limits::TEXT));
 }
+
+#[test]
+fn all_text_that_an_agent_makes_the_controller_keep_is_counted() {
+    let names = || (0..100).map(|number| format!("{number:01000}"));
+    let mut fixture = Fixture::new(put("a", "1"));
+    fixture.receive(Up::Hello(hello()));
+    fixture.poll_all();
+
+    let not_live = names().map(|resource| proto::v1::NotLive { resource, ..Default::default() }).collect();
+    let version = Some(fixture.fleet.version().to_wire());
+    let ack = Applied { version, root: raw(fixture.fleet.root()), not_live, ..Applied::default() };
+    let refused = |set_name| Up::MembersRefused(MembersRefused { set_name, ..Default::default() });
+    let sets = names().map(|name| proto::v1::MemberSet { name, digest: raw(Digest([1; 32])) }).collect();
+    let buckets = Up::MemberBuckets(MemberBuckets { bucket_digests: vec![1; 256 * 32].into() });
+    let listing = vec![buckets, Up::MemberSets(proto::v1::MemberSets { sets, last: true })];
+
+    for messages in [vec![Up::Applied(ack)], names().map(refused).collect(), listing] {
+        let before = fixture.session.held_bytes();
+        for message in messages {
+            fixture.poll_all();
+            fixture.receive(message);
+        }
+        assert!(fixture.session.held_bytes() >= before + 100_000);
+    }
+}

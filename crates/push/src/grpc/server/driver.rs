@@ -19,6 +19,7 @@ use super::registry::{Registered, Sessions};
 use super::shared_fleet::{SharedFleet, Subscription};
 use super::signal::{CONNECTION, FLEET, REVOKED, STREAM, SUPERSEDED, TIMER, TURNS};
 use super::sync_stream::{Closed, Http2, SyncStream};
+use super::tenant_budget::MemoryCharge;
 use super::ticket_keys::{FleetKeys, KeySubscription};
 use crate::fleet::Fleet;
 use crate::grpc::framing;
@@ -173,6 +174,20 @@ impl<H: SessionHandler> Driver<H> {
         }
         context.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    /// Charges the session's memory. Returns `Ready` if it does not fit, and the session must end.
+    pub(super) fn charge(&mut self, memory: &mut MemoryCharge) -> Poll<()> {
+        let buffered = self.stream.buffer_frames(&mut Context::from_waker(&self.stream_waker));
+        if memory.resize(buffered + self.state.session.held_bytes()) {
+            return Poll::Pending;
+        }
+        tracing::warn!(
+            fleet = %self.agent.fleet,
+            repeats = true,
+            "the agents of a namespace's Gateways exceed their memory budget; closing a stream"
+        );
+        Poll::Ready(())
     }
 
     /// Closes the session if it is still open, unregisters it and returns its stream.

@@ -36,7 +36,8 @@ pub trait SessionHandler: Send + Sync + 'static {
         true
     }
 
-    /// Returns whether a tenant controls the agent's pod. Such agents share a CPU budget per namespace.
+    /// Returns whether a tenant controls the agent's pod. Such agents share a budget of CPU time and memory per
+    /// namespace.
     fn is_tenant(&self, agent: &AgentIdentity) -> bool {
         let _ = agent;
         false

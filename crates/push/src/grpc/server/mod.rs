@@ -3,7 +3,6 @@
 pub mod accept;
 mod auth_layer;
 mod authenticated;
-mod cpu_budget;
 mod driver;
 pub mod enroll;
 mod handler;
@@ -13,6 +12,7 @@ mod registry;
 mod shared_fleet;
 mod signal;
 mod sync_stream;
+mod tenant_budget;
 mod ticket_keys;
 pub mod unauthenticated;
 
@@ -31,10 +31,10 @@ use tonic::transport::server::Connected;
 use crate::grpc::tls::TlsSlot;
 use crate::limits;
 use accept::{ClientCertificate, Connection, Limits, Peer, accept};
-use cpu_budget::CpuBudgets;
 use driver::{Driver, Listener};
 use registry::Sessions;
 use sync_stream::{Http2, SyncStream};
+use tenant_budget::{MemoryCharge, TenantBudgets};
 
 pub use auth_layer::Method;
 pub use handler::{Lane, SessionHandler, Welcome};
@@ -78,17 +78,18 @@ pub async fn serve<H: SessionHandler>(
     let is_authorized = move |agent: &_| handler.is_authorized(agent);
     let (ready, mut connections) = mpsc::channel::<std::io::Result<Connection>>(64);
     let spawn = async {
-        let mut budgets = CpuBudgets::default();
+        let mut budgets = TenantBudgets::default();
         while let Some(Ok(connection)) = connections.recv().await {
             let Peer { verified, abort, .. } = connection.connect_info();
-            let task = serve_connection(Box::new(connection), Arc::clone(&shared));
-            if let Some(ClientCertificate { identity, .. }) = verified
-                && shared.handler.is_tenant(&identity)
-            {
-                tokio::spawn(budgets.of(&identity.fleet.namespace).run(abort, task));
-            } else {
-                tokio::spawn(task);
-            }
+            let tenant = verified.filter(|certificate| shared.handler.is_tenant(&certificate.identity));
+            let budget = tenant.map(|certificate| budgets.of(&certificate.identity.fleet.namespace));
+            let memory = budget.clone().map(MemoryCharge::new);
+
+            let task = serve_connection(Box::new(connection), Arc::clone(&shared), memory);
+            match budget {
+                Some(budget) => tokio::spawn(budget.run(abort, task)),
+                None => tokio::spawn(task),
+            };
         }
     };
     tokio::select! {
@@ -103,7 +104,11 @@ pub async fn serve<H: SessionHandler>(
 }
 
 /// Serves one session. The future that opens it is boxed, so that the long-lived task stays small.
-async fn serve_connection<H: SessionHandler>(connection: Box<Connection>, listener: Arc<Listener<H>>) {
+async fn serve_connection<H: SessionHandler>(
+    connection: Box<Connection>,
+    listener: Arc<Listener<H>>,
+    mut memory: Option<MemoryCharge>,
+) {
     let peer = connection.connect_info();
     let opening = async {
         let mut http2 = timeout(OPEN, sync_stream::handshake(connection)).await.ok()?.ok()?;
@@ -111,7 +116,16 @@ async fn serve_connection<H: SessionHandler>(connection: Box<Connection>, listen
         Some((http2, driver))
     };
     let Some((mut http2, mut driver)) = Box::pin(peer.abort.unless_aborted(opening)).await.flatten() else { return };
-    peer.abort.unless_aborted(poll_fn(|context| driver.poll(&mut http2, context))).await;
+
+    let session = poll_fn(|context| {
+        let poll = driver.poll(&mut http2, context);
+        match &mut memory {
+            Some(memory) if poll.is_pending() => driver.charge(memory),
+            _ => poll,
+        }
+    });
+    peer.abort.unless_aborted(session).await;
+    drop(memory);
 
     // Further requests are reset, because a new session would have a new rate limit.
     let _finished = driver.into_stream().finish();

@@ -55,8 +55,8 @@ impl SyncStream {
     }
 
     /// See [`Reader::buffer_frames`].
-    pub(super) fn buffer_frames(&mut self, context: &mut Context<'_>) {
-        self.receive.buffer_frames(context);
+    pub(super) fn buffer_frames(&mut self, context: &mut Context<'_>) -> usize {
+        self.receive.buffer_frames(context)
     }
 
     /// Waits until the flow control window and the send buffer both have room.

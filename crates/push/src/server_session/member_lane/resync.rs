@@ -47,6 +47,7 @@ impl MemberLane {
             } else if set.is_some() || self.drops.len() < fleet.sizes.stray_sets {
                 // The agent's configuration may reference an unknown set, so drop it only after the current root.
                 let after = set.and_then(MemberSet::gone).map_or(fleet.serial(), |gone| gone.after);
+                self.longest_listed = self.longest_listed.max(name.len());
                 self.drops.insert(name, PendingDrop { after, digest: Some(digest) });
             }
         }

@@ -1,4 +1,4 @@
-//! Limits the CPU time that the controller spends on the agents of one tenant.
+//! Limits the CPU time and memory that the controller spends on the agents of one tenant.
 //!
 //! An agent chooses how much work it causes: it can ask for resyncs, report crashes or reconnect without end. Charging
 //! the task of its connection covers all of these.
@@ -21,12 +21,17 @@ const ELAPSED_PER_CPU_TIME: u32 = 4;
 /// The elapsed time whose share may be used in advance.
 const BURST: Duration = Duration::from_secs(2);
 
+/// The bytes that a session may hold without a charge, so that a full budget closes no ordinary one.
+const FREE_BYTES: usize = 32 << 10;
+/// The further bytes of all sessions of a tenant.
+const SHARED_BYTES: usize = 64 << 20;
+
 /// The budget of each namespace.
 #[derive(Default)]
-pub(super) struct CpuBudgets(HashMap<String, Arc<CpuBudget>>);
+pub(super) struct TenantBudgets(HashMap<String, Arc<TenantBudget>>);
 
-impl CpuBudgets {
-    pub(super) fn of(&mut self, namespace: &str) -> Arc<CpuBudget> {
+impl TenantBudgets {
+    pub(super) fn of(&mut self, namespace: &str) -> Arc<TenantBudget> {
         if let Some(budget) = self.0.get(namespace) {
             return Arc::clone(budget);
         }
@@ -35,20 +40,26 @@ impl CpuBudgets {
         let now = Instant::now();
         self.0.retain(|_, budget| Arc::strong_count(budget) > 1 || *budget.full_at.lock() > now);
 
-        let budget = Arc::new(CpuBudget { full_at: Mutex::new(now), queue: tokio::sync::Mutex::default() });
+        let budget = Arc::new(TenantBudget {
+            full_at: Mutex::new(now),
+            queue: tokio::sync::Mutex::default(),
+            bytes: Mutex::new(0),
+        });
         self.0.insert(namespace.to_owned(), Arc::clone(&budget));
         budget
     }
 }
 
-/// A token bucket of CPU time.
-pub(super) struct CpuBudget {
+pub(super) struct TenantBudget {
+    /// When the token bucket of CPU time is full again.
     full_at: Mutex<Instant>,
     /// While the bucket is empty, tasks take turns in order of arrival.
     queue: tokio::sync::Mutex<()>,
+    /// The sum of all [`MemoryCharge`]s.
+    bytes: Mutex<usize>,
 }
 
-impl CpuBudget {
+impl TenantBudget {
     /// Runs the `task` of a connection, and delays its polls while the budget is used up. An `abort` is not delayed,
     /// because the listener needs the place for another connection.
     pub(super) async fn run(self: Arc<Self>, abort: AbortHandle, task: impl Future<Output = ()>) {
@@ -94,6 +105,39 @@ impl CpuBudget {
     }
 }
 
+/// The memory of one session, released on drop.
+pub(super) struct MemoryCharge {
+    budget: Arc<TenantBudget>,
+    bytes: usize,
+}
+
+impl MemoryCharge {
+    pub(super) fn new(budget: Arc<TenantBudget>) -> MemoryCharge {
+        MemoryCharge { budget, bytes: 0 }
+    }
+
+    /// Records what the session holds now. Returns `false` if that does not fit.
+    pub(super) fn resize(&mut self, held: usize) -> bool {
+        // Even the largest configuration must reach one agent after another.
+        let bytes = held.saturating_sub(FREE_BYTES).min(SHARED_BYTES / 2);
+        let mut total = self.budget.bytes.lock();
+        let others = *total - self.bytes;
+        if others + bytes > SHARED_BYTES {
+            return false;
+        }
+
+        *total = others + bytes;
+        self.bytes = bytes;
+        true
+    }
+}
+
+impl Drop for MemoryCharge {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
 /// Elapsed time would also count the time for which the controller is throttled or waits for a lock.
 fn thread_cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
@@ -112,16 +156,28 @@ mod tests {
 
     #[tokio::test]
     async fn all_tasks_of_a_namespace_finish_but_together_get_only_its_share() {
-        let mut budgets = CpuBudgets::default();
+        let mut budgets = TenantBudgets::default();
         let began = Instant::now();
         let tasks = (0..101).map(|_| budgets.of("tenant").run(AbortHandle::default(), work(Duration::from_millis(10))));
         futures_util::future::join_all(tasks).await;
         assert!(began.elapsed() >= Duration::from_secs(4) - BURST);
     }
 
+    #[test]
+    fn sessions_of_any_size_fit_in_turn_and_small_ones_always() {
+        let mut budgets = TenantBudgets::default();
+        let [mut first, mut second, mut third] = [(); 3].map(|()| MemoryCharge::new(budgets.of("tenant")));
+        assert!(first.resize(1 << 30) && second.resize(1 << 30));
+        assert!(third.resize(FREE_BYTES) && !third.resize(FREE_BYTES + 1));
+        assert!(MemoryCharge::new(budgets.of("other")).resize(1 << 30));
+
+        drop(first);
+        assert!(third.resize(1 << 30));
+    }
+
     #[tokio::test]
     async fn a_used_budget_outlives_its_connections_and_delays_no_other_namespace() {
-        let mut budgets = CpuBudgets::default();
+        let mut budgets = TenantBudgets::default();
         budgets.of("hostile").charge(Duration::from_secs(60));
         for namespace in ["one", "two"] {
             assert!(budgets.of(namespace).run(AbortHandle::default(), async {}).now_or_never().is_some());
