@@ -15,7 +15,7 @@ use translate::{Change, Delta, FleetName, ObjectId, ObjectKind};
 use crate::fleets::{Fleets, convert, quarantine};
 use crate::report::certificates::{self, Validity};
 use crate::report::provisioning::infrastructure_of;
-use crate::report::{self, ExpectedPods, FleetReport, Report, SharedReport, StatusView};
+use crate::report::{self, ExpectedPods, FleetReport, Report, SharedReport, StatusView, revocation_lists};
 use crate::telemetry::metrics::Registry;
 use crate::telemetry::timeline::{BatchTimer, Timeline};
 
@@ -95,7 +95,10 @@ impl Publisher {
     /// Like [`Publisher::publish`], and records the publication in `timer`.
     pub fn publish_timed(&self, mut delta: Delta, mut timer: Option<&mut BatchTimer<'_>>) {
         let certificates = certificates::changed(&delta);
+        let bundles = revocation_lists::added(&delta);
         self.report.update(|report| {
+            report.set_revocation_lists(&delta, bundles);
+
             // ACKs need this lock, so none is recorded before its publication.
             let mut publications = Vec::new();
             for (name, fleet_delta) in std::mem::take(&mut delta.fleets) {

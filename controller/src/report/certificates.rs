@@ -101,6 +101,12 @@ impl Report {
         for (fleet, id) in passed {
             self.mark_users_dirty(&fleet, &[id.to_string()]);
         }
+        self.age_revocation_lists(before, now_s);
+    }
+
+    /// Returns the wall clock at the last tick, in Unix seconds.
+    pub(super) fn wall_clock(&self) -> i64 {
+        self.certificates.now_s
     }
 
     /// Returns the certificates that an object is served with.

@@ -44,6 +44,7 @@ impl Report {
             others.extend(failed.into_iter().flat_map(|resource| self.objects.users_of(name, resource)).cloned());
         }
         others.extend(self.users_of_expired().chain(self.users_of_kept()).chain(self.acme.troubled()).cloned());
+        others.extend(self.users_of_old_revocation_lists().cloned());
         others.extend(self.objects.proxy_fleets.iter().filter(|fleet| self.is_stalled(fleet)).cloned());
         let mut refused = Vec::new();
         let mut partly = Vec::new();

@@ -63,6 +63,7 @@ impl Report {
         events.extend(self.endpoint_events(object));
         events.extend(self.certificates_of(object).filter_map(expired));
         events.extend(self.kept_certificate_events(object));
+        events.extend(self.revocation_list_events(object));
         events.extend(self.rollout_event(object));
         events.extend(self.acme_events(object));
         events.extend(self.file_events(object));
@@ -117,6 +118,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::report::revocation_lists;
     use crate::source::cluster::UNREADABLE;
 
     #[test]
@@ -129,7 +131,7 @@ mod tests {
             .iter()
             .copied()
             .chain(own)
-            .chain([NO_ENDPOINTS])
+            .chain([NO_ENDPOINTS, revocation_lists::EXPIRING, revocation_lists::EXPIRED])
             .chain(["RollingOut", "RolledBack", "RolledOut"])
             .chain(super::super::acme::REASONS)
             .collect();

@@ -28,6 +28,7 @@ mod proxy_fleets;
 pub(crate) mod readiness;
 mod rejections;
 mod resource_users;
+pub(crate) mod revocation_lists;
 mod rollouts;
 mod root_history;
 mod search;
@@ -83,6 +84,7 @@ pub struct Report {
     objects: Tracked<ObjectReport>,
     proxies: Tracked<ProxyReport>,
     certificates: Tracked<certificates::Certificates>,
+    revocation_lists: Tracked<revocation_lists::RevocationLists>,
     acme: Tracked<AcmeHosts>,
     provisioning: Tracked<provisioning::Provisioning>,
     /// The status writer's view of the API server.
@@ -132,6 +134,7 @@ impl Report {
         self.agent_revision()
             + self.objects.revision()
             + self.certificates.revision()
+            + self.revocation_lists.revision()
             + self.acme.revision()
             + self.status_targets.revision()
             + self.ca_bundles.revision()
@@ -286,6 +289,7 @@ impl Report {
     pub fn remove_fleet(&mut self, name: &FleetName) {
         self.proxies.edit().fleets.remove(name);
         self.certificates.edit().remove_fleet(name);
+        self.revocation_lists.edit().remove_fleet(name);
     }
 
     /// Returns a fleet for modification.

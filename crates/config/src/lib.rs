@@ -50,7 +50,7 @@ pub use body::route::{
 pub use body::rule::{Rule, RuleCondition, RuleTest, TextMatch};
 pub use body::setting_source::{Level, Setting, SettingSource};
 pub use body::template::{CertificateField, Piece, Template, UrlTemplate};
-pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle};
+pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle, first_crl_to_expire};
 pub use credentials::password;
 pub use credentials::private_key::{RSA_BITS, bit_length, load_private_key};
 pub use envelope::{Claims, Disabled, Envelope, EnvelopeError, Resource};

@@ -71,3 +71,13 @@ impl ParsedCaBundle {
         Ok(bundle)
     }
 }
+
+/// Returns `thisUpdate` and `nextUpdate` (RFC 5280 section 5.1.2) of the revocation list in `pem` that expires first, in
+/// Unix seconds.
+pub fn first_crl_to_expire(pem: &[u8]) -> Option<RangeInclusive<i64>> {
+    let validity = |der: CertificateRevocationListDer<'_>| {
+        let (_, list) = x509_parser::parse_x509_crl(&der).ok()?;
+        Some(list.last_update().timestamp()..=list.next_update()?.timestamp())
+    };
+    CertificateRevocationListDer::pem_slice_iter(pem).flatten().filter_map(validity).min_by_key(|dates| *dates.end())
+}

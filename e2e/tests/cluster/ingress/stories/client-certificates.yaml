@@ -22,6 +22,10 @@
     requests: |
       https://h.test/ | as bob => 400
       https://h.test/ | as admin => a
+  - secrets: {clients: {ca.crl: <expired-revocation bob>}}
+    requests: |
+      https://h.test/ | as admin => 400
+    findings: [a CRLExpired*2021-01-01]
 
 - story: Client-supplied certificate headers do not reach the backend.
   of: [bug 40 https://github.com/traefik/traefik/issues/13260]

@@ -155,7 +155,8 @@ fn filled(mut json: &str, fixture: &IngressFixture) -> Result<String> {
             Some(("address", pod)) => fixture.pods.address(pod).to_string(),
             Some(("certificate", name)) => fixture.certificates.named(name)?.chain.clone(),
             Some(("key", name)) => fixture.certificates.named(name)?.key.serialize_pem(),
-            Some(("revocation", name)) => fixture.certificates.revocation(name)?,
+            Some(("revocation", name)) => fixture.certificates.revocation(name, 4000)?,
+            Some(("expired-revocation", name)) => fixture.certificates.revocation(name, 2021)?,
             Some((count, "letters")) => "x".repeat(count.parse()?),
             Some((count, "networks")) => {
                 let networks = (0..count.parse()?).map(|n: u32| format!("10.{}.{}.0/25", 100 + n / 250, n % 250));
