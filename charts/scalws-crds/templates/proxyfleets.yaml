@@ -204,6 +204,19 @@ spec:
                     x-kubernetes-validations:
                     - message: was renamed to spec.settings.ingress.annotationsPrefix
                       rule: "false"
+                  backends:
+                    description: Settings for connections to backends.
+                    properties:
+                      keepAliveTimeoutSeconds:
+                        description: >-
+                          How long a connection is kept for another request, in seconds. Set it below the
+                          idle timeout of backends that do not announce theirs
+                          (`upstream-keepalive-timeout`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                    type: object
                   blockedSourceRanges:
                     description: >-
                       Clients that get 403 from every Ingress and route, regardless of their own
@@ -1568,6 +1581,19 @@ spec:
                     x-kubernetes-validations:
                     - message: was renamed to spec.settings.ingress.annotationsPrefix
                       rule: "false"
+                  backends:
+                    description: Settings for connections to backends.
+                    properties:
+                      keepAliveTimeoutSeconds:
+                        description: >-
+                          How long a connection is kept for another request, in seconds. Set it below the
+                          idle timeout of backends that do not announce theirs
+                          (`upstream-keepalive-timeout`).
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                    type: object
                   blockedSourceRanges:
                     description: >-
                       Clients that get 403 from every Ingress and route, regardless of their own

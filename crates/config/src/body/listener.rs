@@ -109,6 +109,9 @@ pub struct ListenerOptions {
     /// UDP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream_idle_ms: Option<u64>,
+    /// How long a connection to a member may wait for its next request, up to one day. Defaults to one minute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backend_idle_ms: Option<u64>,
     /// Forwards headers with `_` in their names, unless they could be mistaken for a header that the proxy sets.
     #[serde(default, skip_serializing_if = "is_default")]
     pub underscores_in_headers: bool,

@@ -177,9 +177,9 @@ pub(crate) fn check_listening(options: &ListenerOptions) -> Checked {
     each("clients", [keep_alive_ms, header_ms, body_ms, send_ms], |ms| {
         must((1..=ClientLimits::TIMEOUT_MS_MAX).contains(&ms), "timeouts must be from 1 ms to one day")
     })?;
-    each("streamIdleMs", options.stream_idle_ms, |ms| {
-        must((1..=ClientLimits::TIMEOUT_MS_MAX).contains(&ms), "must be from 1 ms to one day")
-    })?;
+    let check_timeout = |ms| must((1..=ClientLimits::TIMEOUT_MS_MAX).contains(&ms), "must be from 1 ms to one day");
+    each("streamIdleMs", options.stream_idle_ms, check_timeout)?;
+    each("backendIdleMs", options.backend_idle_ms, check_timeout)?;
     each("clients.headBytes", [head_bytes], |bytes| {
         must((1024..=ClientLimits::HEAD_BYTES_MAX).contains(&bytes), "must be from 1 KiB to 512 KiB")
     })?;

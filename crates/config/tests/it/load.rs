@@ -212,6 +212,7 @@ fn an_invalid_body_reports_the_field() {
     for (kind, body, wanted) in [
         (Kind::Listener, r#"["http"]"#, "not a JSON object"),
         (Kind::Listener, r#"{"protocol":"raw","options":{"streamIdleMs":0}}"#, "streamIdleMs"),
+        (Kind::Listener, r#"{"protocol":"http","options":{"backendIdleMs":0}}"#, "backendIdleMs"),
         (Kind::Listener, r#"{"protocol":"http","unknownName":"refuse"}"#, "only a tls listener"),
         (Kind::Host, r#"{"owner":"a\nb"}"#, "owner"),
         (

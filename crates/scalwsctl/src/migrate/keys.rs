@@ -59,6 +59,7 @@ pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("forwarded-for-header", "forwarded.header", Text),
     ("compute-full-forwarded-for", "forwarded.append", Bool),
     ("keep-alive", "clients.keepAliveTimeoutSeconds", Number),
+    ("upstream-keepalive-timeout", "backends.keepAliveTimeoutSeconds", Number),
     ("client-header-timeout", "clients.headerTimeoutSeconds", Number),
     ("client-body-timeout", "clients.bodyTimeoutSeconds", Number),
     ("enable-underscores-in-headers", "headers.allowUnderscores", Bool),
@@ -207,10 +208,10 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         "a terminating proxy drains as the chart value fleet.drain says",
     ),
     (
-        "upstream-keepalive-connections upstream-keepalive-time upstream-keepalive-timeout upstream-keepalive-requests",
+        "upstream-keepalive-connections upstream-keepalive-time upstream-keepalive-requests",
         None,
         Differs,
-        "connections to backends are always reused, with fixed limits",
+        "connections to backends are always reused, until they are idle for backends.keepAliveTimeoutSeconds",
     ),
     (
         "--configmap --ingress-class --controller-class --ingress-class-by-name --watch-ingress-without-class \

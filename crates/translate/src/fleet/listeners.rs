@@ -8,7 +8,8 @@ use config::{
 use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::Rules;
 use crate::objects::{
-    AccessLog, ClientSettings, CompressionSettings, FleetProtocol, ForwardedSettings, Hsts, ProxySettings, TlsVersion,
+    AccessLog, BackendSettings, ClientSettings, CompressionSettings, FleetProtocol, ForwardedSettings, Hsts,
+    ProxySettings, TlsVersion,
 };
 
 /// Returns one listener per port, first the offered and then the `requested` ones.
@@ -70,6 +71,7 @@ fn options(Rules { settings, request_headers, response_headers, .. }: &Rules) ->
         proxy_protocol: settings.proxy_protocol_source_ranges.clone(),
         forwarded: forwarded(&settings.forwarded),
         clients: client_limits(settings.clients),
+        backend_idle_ms: backend_idle_ms(settings.backends),
         underscores_in_headers: settings.headers.allow_underscores,
         request_headers: request_headers.literal.clone(),
         response_headers: response_headers.literal.clone(),
@@ -95,6 +97,14 @@ fn client_limits(settings: ClientSettings) -> ClientLimits {
         send_ms: ms(settings.send_timeout_seconds),
         head_bytes: settings.max_header_bytes,
     }
+}
+
+/// Returns `None` for the default, because an older proxy rejects a listener with this field.
+fn backend_idle_ms(settings: BackendSettings) -> Option<u64> {
+    if settings == BackendSettings::default() {
+        return None;
+    }
+    Some(u64::from(settings.keep_alive_timeout_seconds) * 1000)
 }
 
 fn compression(CompressionSettings { encodings, types, min_bytes }: &CompressionSettings) -> Option<Compression> {

@@ -208,6 +208,22 @@ impl Default for ClientSettings {
     }
 }
 
+/// Settings for connections to backends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BackendSettings {
+    /// How long a connection is kept for another request, in seconds. Set it below the idle timeout of backends that do
+    /// not announce theirs (`upstream-keepalive-timeout`).
+    #[schemars(range(min = 1, max = 86_400))]
+    pub keep_alive_timeout_seconds: u32,
+}
+
+impl Default for BackendSettings {
+    fn default() -> BackendSettings {
+        BackendSettings { keep_alive_timeout_seconds: 60 }
+    }
+}
+
 /// The access log format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]

@@ -45,8 +45,8 @@ pub use ingress_settings::{IngressSettings, RouteDefaults};
 pub use kind::ObjectKind;
 pub(crate) use label_selector::selects;
 pub use listener_settings::{
-    AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
-    PublicPorts, TlsSettings, TlsVersion, TracingSettings,
+    AccessLog, BackendSettings, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings,
+    Hsts, PublicPorts, TlsSettings, TlsVersion, TracingSettings,
 };
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
 pub use policy_forwarding::{

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ingress_settings::IngressSettings;
 use super::listener_settings::{
-    AccessLog, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings, Hsts,
-    PublicPorts, TlsSettings, TracingSettings,
+    AccessLog, BackendSettings, ClientSettings, CompressionSettings, DefaultBackend, ForwardedSettings, HeaderSettings,
+    Hsts, PublicPorts, TlsSettings, TracingSettings,
 };
 use super::settings_schema::{
     HEADER, URL, domain_assignments, header_names, namespaces, networks, paths, regexes, required_policies,
@@ -63,6 +63,8 @@ pub struct ProxySettings {
     pub proxy_protocol_source_ranges: Vec<Network>,
     /// Timeouts and limits for clients.
     pub clients: ClientSettings,
+    /// Settings for connections to backends.
+    pub backends: BackendSettings,
     /// Header settings for all requests and responses.
     pub headers: HeaderSettings,
     /// Response compression.
@@ -100,6 +102,7 @@ impl Default for ProxySettings {
             forwarded: ForwardedSettings::default(),
             proxy_protocol_source_ranges: Vec::new(),
             clients: ClientSettings::default(),
+            backends: BackendSettings::default(),
             headers: HeaderSettings::default(),
             compression: CompressionSettings::default(),
             access_log_format: AccessLog::default(),

@@ -14,6 +14,7 @@ stories:
       hsts: {maxAgeSeconds: 60, includeSubdomains: false, preload: true}
       forwarded: {trustedProxies: [10.1.2.3/8], header: CF-Connecting-IP, addressOnly: true, append: true}
       proxyProtocolSourceRanges: [192.0.2.1]
+      backends: {keepAliveTimeoutSeconds: 4}
       headers: {allowUnderscores: true, request: {X-A: one, x-a: two}, response: {X-B: b}, hide: [Server]}
       accessLogFormat: IngressNginx
       compression: {encodings: [br, gzip, br], types: [text/html]}
@@ -29,6 +30,7 @@ stories:
             http1Only: true
             hsts: max-age=60; preload
             forwarded: {trusted: [10.0.0.0/8], header: cf-connecting-ip, addressOnly: true, append: true}
+            backendIdleMs: 4000
             underscoresInHeaders: true
             requestHeaders: {set: [[x-a, two]]}
             responseHeaders: {remove: [server], set: [[x-b, b]]}

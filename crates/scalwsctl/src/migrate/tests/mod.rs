@@ -252,6 +252,7 @@ fn every_documented_key_is_converted_to_its_setting() {
         compute-full-forwarded-for=true enable-underscores-in-headers=true proxy-set-headers=old/more add-headers=old/more \
         hide-headers=Server log-format-upstream={} disable-access-log=false otlp-collector-host=otel.test otel-service-name=edge \
         otel-sampler=TraceIdRatioBased otel-sampler-ratio=0.25 use-proxy-protocol=false keep-alive=620 \
+        upstream-keepalive-timeout=4 \
         client-header-timeout=10 client-body-timeout=10 large-client-header-buffers=4,32k proxy-buffer-size=128k \
         block-user-agents=~*bot use-gzip=true enable-brotli=true gzip-types=text/css brotli-types=text/css gzip-min-length=9 \
         brotli-min-length=9";
