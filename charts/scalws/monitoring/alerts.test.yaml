@@ -346,6 +346,24 @@ tests:
         summary: Ingress shop/web is refused.
         description: It is not served. Run `scalwsctl why` on it.
   - {alertname: ScalwsObjectRefused, eval_time: 8m, exp_alerts: []}
+- name: one proxy stays near its budget
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_budget_used{fleet="a/b",pod="p",resource="memory_bytes"}', values: 80x7 79x3}
+  - {series: 'scalwsd_budget_used{fleet="a/b",pod="q",resource="memory_bytes"}', values: 10x11}
+  - {series: 'scalwsd_budget_limit{fleet="a/b",pod="p",resource="memory_bytes"}', values: 100x11}
+  - {series: 'scalwsd_budget_limit{fleet="a/b",pod="q",resource="memory_bytes"}', values: 100x11}
+  alert_rule_test:
+  - {alertname: ScalwsProxyNearlyFull, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsProxyNearlyFull
+    eval_time: 6m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, resource: memory_bytes}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsproxynearlyfull
+        summary: A proxy of fleet a/b uses 80% of its traffic budget (memory_bytes).
+        description: Beyond it, requests are refused and connections closed. Add proxies or memory.
+  - {alertname: ScalwsProxyNearlyFull, eval_time: 9m, exp_alerts: []}
 - name: a fleet keeps refusing work; a single burst does not fire
   interval: 1m
   input_series:

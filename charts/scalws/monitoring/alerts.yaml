@@ -300,6 +300,14 @@ groups:
       runbook_url: docs/reference/alerts.md#scalwsendpointsstale
       summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current endpoints for over a minute.
       description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
+  - alert: ScalwsProxyNearlyFull
+    expr: max by (fleet, resource) (scalwsd_budget_used / scalwsd_budget_limit) >= 0.8
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      runbook_url: docs/reference/alerts.md#scalwsproxynearlyfull
+      summary: A proxy of fleet {{ $labels.fleet }} uses {{ $value | humanizePercentage }} of its traffic budget ({{ $labels.resource }}).
+      description: Beyond it, requests are refused and connections closed. Add proxies or memory.
   # A single burst leaves the window before the alert fires.
   - alert: ScalwsProxyOverloaded
     expr: |-
