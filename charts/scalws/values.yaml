@@ -147,11 +147,11 @@ fleet:
       annotations: {}
   # IP addresses or DNS names to publish in Ingress and Gateway status instead of those of the Service.
   addresses: []
-  # A terminating proxy accepts connections for delaySeconds, so that load balancers can react, and then drains for up to timeoutSeconds.
+  # A terminating proxy fails its health checks but keeps serving for delaySeconds, so that load balancers can react, and then drains for up to timeoutSeconds.
   drain: {delaySeconds: 10, timeoutSeconds: 30}
   # Size of the tmpfs for configuration and keys. It counts as pod memory: about 1.4 KiB per route, twice that during compaction.
   volumeSize: 256Mi
-  # Node disk space per proxy for request bodies that are being buffered. One namespace can use up to 3/8 of it (docs/reference/http.md).
+  # Node disk space per proxy for request bodies that are being buffered. One namespace can use up to 9/16 of it (docs/reference/http.md).
   requestBufferMiB: 4096
   # Forward to the cluster IPs of Services while a proxy has no controller (docs/guides/controller-outage.md). Disable this if proxy
   # pods cannot reach cluster IPs.
@@ -220,7 +220,8 @@ fleet:
     readOnlyRootFilesystem: true
   # Ready once the proxy has its first configuration and endpoints, and listens. Lagging or losing the agent or the controller never makes it unready.
   # On a busy node, the kubelet itself can take more than the default timeout of a second.
-  readinessProbe: {httpGet: {path: /readyz, port: 9447}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
+  # Kubernetes marks a terminating pod as not ready by itself. With /readyz, kube-proxy would also drop the traffic that still reaches its node.
+  readinessProbe: {httpGet: {path: /servingz, port: 9447}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
   # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
   livenessProbe:
     httpGet: {path: /healthz, port: 9447}

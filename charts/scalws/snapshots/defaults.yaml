@@ -691,6 +691,7 @@ spec:
         - run
         - --volume=/run/scalws
         - --admin=/run/scalws/admin.sock
+        - --drain-delay=10s
         - --drain-timeout=30s
         - --buffer-dir=/var/cache/scalws
         - --buffer-size-mib=4096
@@ -719,12 +720,10 @@ spec:
         readinessProbe:
           failureThreshold: 2
           httpGet:
-            path: /readyz
+            path: /servingz
             port: 9447
           periodSeconds: 1
           timeoutSeconds: 2
-        # Keep serving until load balancers have removed the pod.
-        lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
           limits:
             memory: 1Gi
@@ -766,7 +765,7 @@ spec:
             port: metrics
           periodSeconds: 10
           terminationGracePeriodSeconds: 1
-        # Keep applying endpoint changes while the proxy drains.
+        # Keep applying endpoint changes during the drain delay.
         lifecycle: {preStop: {sleep: {seconds: 10}}}
         resources:
           limits:

@@ -56,6 +56,7 @@ spec:
     - run
     - --volume=/run/scalws
     - --admin=/run/scalws/admin.sock
+    - --drain-delay={{ .Values.fleet.drain.delaySeconds }}s
     - --drain-timeout={{ .Values.fleet.drain.timeoutSeconds }}s
     - --buffer-dir=/var/cache/scalws
     - --buffer-size-mib={{ int .Values.fleet.requestBufferMiB }}
@@ -80,8 +81,6 @@ spec:
     {{- end }}
     {{- end }}
     {{- include "scalws.fields" (list 4 (pick $fleet "livenessProbe" "readinessProbe" "startupProbe")) }}
-    # Keep serving until load balancers have removed the pod.
-    lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
     resources: {{- toYaml $fleet.resources.scalwsd | nindent 6 }}
     securityContext: {{- toYaml $fleet.containerSecurityContext | nindent 6 }}
     volumeMounts:
@@ -110,7 +109,7 @@ spec:
     ports:
     - {name: metrics, containerPort: 9446}
     {{- include "scalws.fields" (list 4 (pick $fleet.agent "livenessProbe")) }}
-    # Keep applying endpoint changes while the proxy drains.
+    # Keep applying endpoint changes during the drain delay.
     lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}
     resources: {{- toYaml $fleet.resources.agent | nindent 6 }}
     securityContext: {{- toYaml $fleet.containerSecurityContext | nindent 6 }}

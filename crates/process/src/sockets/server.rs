@@ -80,6 +80,11 @@ impl Keeper {
         Ok(port)
     }
 
+    /// Closes the keeper's copy of every socket, so that a port refuses connections once its clients have closed theirs.
+    pub fn close_all(&self) {
+        self.lock().open.clear();
+    }
+
     /// Returns the open ports, such as `tcp/443`.
     pub fn open_ports(&self) -> Vec<String> {
         self.lock().open.keys().map(|p| format!("{}/{}", p.transport, p.port)).collect()

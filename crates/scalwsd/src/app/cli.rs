@@ -76,7 +76,7 @@ pub(super) struct Common {
     /// Directory for the unlinked files that hold large request bodies. Defaults to $TMPDIR or /tmp.
     #[arg(long, value_name = "DIR")]
     pub buffer_dir: Option<PathBuf>,
-    /// Maximum total size of those files in MiB. One namespace can use up to 3/8 of it.
+    /// Maximum total size of those files in MiB. One namespace can use up to 9/16 of it.
     #[arg(long, value_name = "MIB", default_value_t = 4096)]
     pub buffer_size_mib: u32,
     /// How long an endpoint may acknowledge no packet before its requests fail, in seconds. Once it is removed from
@@ -146,9 +146,13 @@ pub(super) struct Run {
     /// worker.
     #[arg(long, value_name = "SOCK")]
     pub keeper: Option<PathBuf>,
-    /// Serve /healthz and /readyz on this TCP port, without authentication. Ignored with --keeper.
+    /// Serve /healthz, /readyz and /servingz on this TCP port, without authentication. Ignored with --keeper.
     #[arg(long, value_name = "PORT")]
     pub probe_port: Option<u16>,
+    /// How long to keep serving after SIGTERM, while /readyz and the /healthz of the traffic ports fail, so that load
+    /// balancers can react. Ignored with --keeper.
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
+    pub drain_delay: Duration,
     /// Exit when the parent process exits or standard input closes, and send heartbeats if that input is a socket.
     #[arg(long)]
     pub supervised: bool,

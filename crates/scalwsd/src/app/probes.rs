@@ -1,7 +1,7 @@
 //! Serves the kubelet's probes from the supervisor, so that an overloaded worker cannot make them time out.
 //!
-//! `/readyz` reflects the heartbeats of the worker's runtime. `/healthz` covers only the supervisor, which restarts a
-//! hung worker itself and keeps the listening sockets open meanwhile.
+//! `/servingz` reflects the heartbeats of the worker's runtime, and `/readyz` also fails during the drain delay.
+//! `/healthz` covers only the supervisor, which restarts a hung worker itself and keeps the sockets open meanwhile.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -21,13 +21,20 @@ use tokio::task::JoinHandle;
 /// probe.
 const CONNECTIONS: usize = 256;
 
+/// What the probes report.
+#[derive(Debug, Default)]
+pub(super) struct Readiness {
+    pub(super) is_worker_ready: AtomicBool,
+    pub(super) is_terminating: AtomicBool,
+}
+
 /// Binds `port` on all IPv4 and IPv6 addresses.
 pub(super) fn bind(port: u16) -> io::Result<TcpListener> {
     TcpListener::from_std(process::sockets::bind(Transport::Tcp, port)?.into())
 }
 
 /// Serves probes until the future is dropped.
-pub(super) async fn serve(listener: TcpListener, ready: Arc<AtomicBool>) {
+pub(super) async fn serve(listener: TcpListener, readiness: Arc<Readiness>) {
     let mut connections: VecDeque<JoinHandle<_>> = VecDeque::new();
     loop {
         let stream = match listener.accept().await {
@@ -44,9 +51,9 @@ pub(super) async fn serve(listener: TcpListener, ready: Arc<AtomicBool>) {
         {
             oldest.abort();
         }
-        let ready = Arc::clone(&ready);
+        let readiness = Arc::clone(&readiness);
         let service = service_fn(move |request: Request<_>| {
-            std::future::ready(Ok::<_, Infallible>(respond(request.uri().path(), ready.load(Ordering::Relaxed))))
+            std::future::ready(Ok::<_, Infallible>(respond(request.uri().path(), &readiness)))
         });
         let mut builder = hyper::server::conn::http1::Builder::new();
         builder.keep_alive(false).max_buf_size(8192);
@@ -54,11 +61,14 @@ pub(super) async fn serve(listener: TcpListener, ready: Arc<AtomicBool>) {
     }
 }
 
-fn respond(path: &str, ready: bool) -> Response<String> {
+fn respond(path: &str, readiness: &Readiness) -> Response<String> {
+    let is_serving = readiness.is_worker_ready.load(Ordering::Relaxed);
+    let is_terminating = readiness.is_terminating.load(Ordering::Relaxed);
     let (status, text) = match path {
-        "/readyz" if !ready => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
-        "/readyz" | "/healthz" => (StatusCode::OK, "ok\n"),
-        _ => (StatusCode::NOT_FOUND, "not found; try /healthz or /readyz\n"),
+        "/readyz" if is_terminating => (StatusCode::SERVICE_UNAVAILABLE, "terminating\n"),
+        "/readyz" | "/servingz" if !is_serving => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
+        "/readyz" | "/servingz" | "/healthz" => (StatusCode::OK, "ok\n"),
+        _ => (StatusCode::NOT_FOUND, "not found; try /healthz, /readyz or /servingz\n"),
     };
     let mut response = Response::new(text.to_owned());
     *response.status_mut() = status;

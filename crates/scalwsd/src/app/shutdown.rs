@@ -4,6 +4,10 @@ use std::io::{self, Read};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+/// The file in the volume that exists while the proxy terminates. Unlike a signal, it also reaches a worker that is
+/// restarted during the drain delay.
+pub(super) const TERMINATING_FILE: &str = "terminating";
+
 /// Waits for EOF on standard input. Only the supervisor holds the other end.
 async fn stdin_closed() {
     let (ended, end) = tokio::sync::oneshot::channel();

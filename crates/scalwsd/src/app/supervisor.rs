@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -10,8 +10,8 @@ use process::sockets::Keeper;
 use process::supervisor::Supervisor;
 
 use super::cli::Run;
-use super::probes;
-use super::shutdown::ShutdownSignals;
+use super::probes::{self, Readiness};
+use super::shutdown::{ShutdownSignals, TERMINATING_FILE};
 use crate::admin;
 
 /// The extra time after the drain timeout before the worker is killed.
@@ -23,15 +23,38 @@ pub(super) async fn run(options: &Run, arguments: impl Iterator<Item = OsString>
     if !options.volume.is_dir() {
         bail!("volume {} is not a directory; create it on tmpfs with mode 0700", options.volume.display());
     }
-    let ready = Arc::new(AtomicBool::new(false));
+
+    // The volume outlives a container that was killed.
+    let terminating_file = options.volume.join(TERMINATING_FILE);
+    let _gone = std::fs::remove_file(&terminating_file);
+
+    let readiness = Arc::new(Readiness::default());
     if let Some(port) = options.probe_port {
         let listener = probes::bind(port).with_context(|| format!("failed to bind --probe-port {port}"))?;
-        tokio::spawn(probes::serve(listener, Arc::clone(&ready)));
+        tokio::spawn(probes::serve(listener, Arc::clone(&readiness)));
     }
     let listener = admin::bind(&socket).with_context(|| socket.display().to_string())?;
     let keeper = Keeper::new();
-    let keeping = tokio::spawn(async move { keeper.serve(listener).await });
+    let serving = keeper.clone();
+    let keeping = tokio::spawn(async move { serving.serve(listener).await });
+
     let mut signals = ShutdownSignals::new(options.supervised)?;
+    let shutdown = async {
+        let why = signals.next().await;
+        readiness.is_terminating.store(true, Ordering::Relaxed);
+        if let Err(error) = std::fs::write(&terminating_file, "") {
+            tracing::warn!(%error, "failed to mark the proxy as terminating; its traffic ports still report it as healthy");
+        }
+        if !options.drain_delay.is_zero() {
+            tracing::info!(why, delay = ?options.drain_delay, "terminating; serving until the drain delay ends");
+            tokio::time::sleep(options.drain_delay).await;
+        }
+
+        // No worker will accept again, so clients must be refused instead of waiting in the backlog.
+        keeper.close_all();
+        why
+    };
+
     let mut worker = vec!["worker".into(), "--supervised".into(), "--keeper".into(), socket.clone().into()];
     worker.extend(arguments.filter(|argument| argument != "--supervised"));
     if options.common.access_log.is_none() && !options.supervised {
@@ -39,9 +62,11 @@ pub(super) async fn run(options: &Run, arguments: impl Iterator<Item = OsString>
         worker.push("--access-log=stdout".into());
     }
     let stop_timeout = options.common.drain_timeout.saturating_add(EXIT_GRACE);
-    let result = Supervisor { name: "scalwsd", arguments: worker, stop_timeout }.run(&ready, signals.next()).await;
+    let supervisor = Supervisor { name: "scalwsd", arguments: worker, stop_timeout };
+    let result = supervisor.run(&readiness.is_worker_ready, shutdown).await;
+
     keeping.abort();
-    // The next start replaces a stale socket file.
-    let _gone = std::fs::remove_file(&socket);
+    // The next start replaces stale files.
+    let _gone = [socket, terminating_file].map(std::fs::remove_file);
     Ok(result?)
 }

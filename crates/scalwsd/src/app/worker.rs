@@ -12,7 +12,7 @@ use tokio::net::UnixListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::cli::{Common, Run};
-use super::shutdown::ShutdownSignals;
+use super::shutdown::{ShutdownSignals, TERMINATING_FILE};
 use crate::admin::{self, Admin};
 use crate::budget::{Budget, Limits};
 use crate::handler::Proxy;
@@ -145,6 +145,7 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
         worker.members.freshness.track();
     }
     configure(&worker, common);
+    worker.proxy.terminating_file.get_or_init(|| options.volume.join(TERMINATING_FILE));
     worker.members.set_locality(Locality { node: options.node.clone(), zone: options.zone.clone() });
     loader.get_or_init(|| Arc::clone(&worker.loader));
     worker.loader.set_quarantine(startup.quarantine.clone().unwrap_or_default()).await;

@@ -5,28 +5,25 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
 use http::HeaderValue;
 use parking_lot::Mutex;
-use tokio::task::{JoinError, JoinHandle};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::eviction::{Activity, BackendId, Usage};
 use super::limits::{Cost, Resource};
-use super::scheduler::{Estimate, Turn};
-use super::{Budget, Overload, QuotaShare, REGISTRIES, TlsRole, client_key};
+use super::{Budget, Overload, QuotaShare, REGISTRIES, client_key};
 use crate::clock;
 
-/// The polls for which a task of an evicted charge does not wait, so that it can release its memory.
-const EVICTED_POLLS: u8 = 4;
+/// A head that takes more memory than this is refused while the budget is overdrawn.
+const LARGE_HEAD_BYTES: u64 = 128 << 10;
 
 /// A part of the budget, released on drop. Its owner must drop it promptly once it is evicted.
 #[derive(Debug)]
 pub struct Charge {
-    holder: Arc<Holder>,
+    pub(super) holder: Arc<Holder>,
     registry: usize,
     slot: usize,
 }
@@ -46,21 +43,20 @@ pub struct EncoderPermit {
     _memory: Reservation,
 }
 
-/// Spawns the task whose CPU time counts for the client and the namespace of a [`Charge`].
-#[derive(Clone)]
-pub(crate) struct Spawner(Arc<Holder>);
+/// The bytes that a client has been invited to send, which are charged only if they arrive.
+pub(crate) type WindowShare = QuotaShare<Option<IpAddr>>;
 
 /// The part of a charge that the budget reads during an eviction.
 pub(super) struct Holder {
-    budget: Arc<Budget>,
+    pub(super) budget: Arc<Budget>,
     cost: Cost,
     /// The bytes of all reservations.
     reserved: AtomicU64,
     /// The namespace of the last request with a backend, or 0.
-    namespace: AtomicU64,
+    pub(super) namespace: AtomicU64,
     state: Mutex<State>,
-    is_evicted: AtomicBool,
-    owner: AtomicWaker,
+    pub(super) is_evicted: AtomicBool,
+    pub(super) owner: AtomicWaker,
 }
 
 impl std::fmt::Debug for Holder {
@@ -115,6 +111,10 @@ impl Registry {
 }
 
 impl Holder {
+    pub(super) fn client(&self) -> Option<IpAddr> {
+        self.state.lock().client
+    }
+
     /// Returns what an eviction would free. The connection to a backend has its own charge, but ends with the request.
     fn frees(&self, activity: Activity) -> Cost {
         let has_backend = matches!(activity, Activity::Request(Some(_)) | Activity::Responding(_));
@@ -268,15 +268,30 @@ impl Charge {
         (bytes > Cost::ORDINARY_HEAD_BYTES).then(|| self.reserve(bytes))
     }
 
-    /// Returns the spawner for the task that serves this connection.
-    pub(crate) fn spawner(&self) -> Spawner {
-        Spawner(Arc::clone(&self.holder))
+    /// Returns whether a request may go on to wait with a head of this size, and counts a refusal otherwise.
+    ///
+    /// In a burst, all new requests run before any that they evict. With large heads they would overshoot the limit.
+    pub(crate) fn admits_head(&self, bytes: u64) -> bool {
+        let budget = &self.holder.budget;
+        if bytes <= LARGE_HEAD_BYTES || !budget.is_overdrawn() {
+            return true;
+        }
+        budget.count(Overload::Memory);
+        false
+    }
+
+    /// Reserves HTTP/2 flow control windows, unless the client has its share or memory is scarce.
+    pub(crate) fn reserve_window(&self, bytes: u64) -> Option<WindowShare> {
+        let budget = &self.holder.budget;
+        let client = self.holder.client();
+        let mut share = budget.windows.share(&client);
+        (!budget.is_scarce() && share.grow_to(bytes)).then_some(share)
     }
 
     /// Reserves the memory of an encoder, unless the client or the namespace has its share, or the budget has no room.
     pub(crate) fn reserve_encoder(&self, bytes: u64) -> Option<EncoderPermit> {
         let budget = &self.holder.budget;
-        let client = self.holder.state.lock().client;
+        let client = self.holder.client();
         let mut of_client = budget.client_encoders.share(&client);
         let mut of_namespace = budget.namespace_encoders.share(&self.holder.namespace.load(Ordering::Relaxed));
         let has_room = budget.metrics.used(Resource::Memory) + bytes <= budget.limits.total.bytes;
@@ -324,77 +339,6 @@ impl Charge {
                 cx.waker().wake_by_ref();
             }
             Poll::Pending
-        })
-    }
-}
-
-tokio::task_local! {
-    static CURRENT: Spawner;
-}
-
-/// Spawns a task whose CPU time counts for the same client and namespace as that of the current task.
-pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(future: F) -> JoinHandle<F::Output> {
-    match CURRENT.try_with(Spawner::clone) {
-        Ok(spawner) => tokio::spawn(spawner.in_turns(future)),
-        Err(_) => tokio::spawn(future),
-    }
-}
-
-/// Awaits a TLS handshake that may sign with an RSA key, in the queues of `role` and of the current task's client.
-pub(crate) async fn offload_rsa<F: Future<Output: Send> + Send + 'static>(role: TlsRole, handshake: F) -> F::Output {
-    let Ok(Spawner(holder)) = CURRENT.try_with(Spawner::clone) else { return handshake.await };
-    let client = holder.state.lock().client;
-    // The current task could wait long for its turn, and would hold the permits of the queue meanwhile.
-    let task = tokio::spawn(async move { holder.budget.rsa_queue.run(client, role, handshake).await });
-    match AbortOnDropHandle::new(task).await.map_err(JoinError::try_into_panic) {
-        Ok(output) => output,
-        Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        // The runtime is shutting down.
-        Err(Err(_)) => std::future::pending().await,
-    }
-}
-
-impl Spawner {
-    /// Spawns the task that owns the charge. An eviction wakes it, even while it waits for its first turn.
-    pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(self, future: F) -> JoinHandle<F::Output> {
-        let holder = Arc::clone(&self.0);
-        let task = self.in_turns(future);
-        tokio::spawn(async move {
-            let waker = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-            holder.owner.register(&waker);
-            drop((holder, waker));
-            task.await
-        })
-    }
-
-    /// Wraps `future`, so that it waits for a turn before each poll while the threads are overloaded.
-    fn in_turns<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
-        let mut future = Box::pin(future);
-        CURRENT.scope(self.clone(), async move {
-            let Holder { budget, state, namespace, is_evicted, .. } = &*self.0;
-            let mut waiting = None;
-            let mut estimate = Estimate::NEW_TASK;
-            let mut evicted_polls = 0;
-            poll_fn(|cx| {
-                if !budget.scheduler.is_overloaded() {
-                    waiting = None;
-                    return future.as_mut().poll(cx);
-                }
-                if is_evicted.load(Ordering::Relaxed) && evicted_polls < EVICTED_POLLS {
-                    waiting = None;
-                    evicted_polls += 1;
-                    return Turn::IMMEDIATE.run(&mut estimate, || future.as_mut().poll(cx));
-                }
-                let turn = waiting.get_or_insert_with(|| {
-                    let client = state.lock().client;
-                    let namespace = namespace.load(Ordering::Relaxed);
-                    Box::pin(budget.scheduler.turn(client, namespace, estimate, &budget.metrics))
-                });
-                let turn = ready!(turn.as_mut().poll(cx));
-                waiting = None;
-                turn.run(&mut estimate, || future.as_mut().poll(cx))
-            })
-            .await
         })
     }
 }

@@ -19,8 +19,10 @@ const COPIED_BYTES: usize = 16 << 10;
 pub(crate) enum Part {
     /// The socket buffers.
     Kernel,
-    /// The fixed cost of TLS and HTTP/2.
-    Protocol,
+    /// The TLS handshake or session.
+    Tls,
+    /// The fixed cost of HTTP/2.
+    Http2,
     /// The capacity of h2's queue, which never shrinks.
     Frames,
 }
@@ -32,7 +34,7 @@ pub(crate) struct ConnectionMemory(Arc<Mutex<Parts>>);
 #[derive(Debug)]
 struct Parts {
     /// By [`Part`].
-    bytes: [u64; 3],
+    bytes: [u64; 4],
     total: Reservation,
 }
 
@@ -58,7 +60,7 @@ impl Parts {
 
 impl ConnectionMemory {
     pub(super) fn new(charge: &Charge) -> ConnectionMemory {
-        ConnectionMemory(Arc::new(Mutex::new(Parts { bytes: [0; 3], total: charge.reserve(0) })))
+        ConnectionMemory(Arc::new(Mutex::new(Parts { bytes: [0; 4], total: charge.reserve(0) })))
     }
 
     /// Sets the size of a part. Growth may evict any charge.

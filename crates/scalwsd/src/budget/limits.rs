@@ -1,5 +1,7 @@
 //! Divides the limits of the process, and estimates what connections and requests cost.
 
+use std::ops::RangeInclusive;
+
 use rustix::process::getrlimit;
 
 /// The memory limit that is assumed if neither the cgroup nor `/proc` can be read. It is the chart's default.
@@ -28,15 +30,15 @@ impl Cost {
     /// The part of [`Cost::REQUEST_BYTES`] that is for the head.
     pub(crate) const ORDINARY_HEAD_BYTES: u64 = 4 << 10;
     /// The state of an established TLS session.
-    pub(crate) const TLS_BYTES: u64 = 16 << 10;
-    /// The most that a peer can make a TLS handshake hold: a message of 64 KiB, and a copy.
-    pub(crate) const HANDSHAKE_BYTES: u64 = 128 << 10;
+    pub(super) const TLS_BYTES: u64 = 16 << 10;
+    /// A TLS handshake: from its state alone, to the most that a peer can make it hold, a message of 64 KiB and a copy.
+    pub(super) const HANDSHAKE_BYTES: RangeInclusive<u64> = 24 << 10..=128 << 10;
+    /// The memory of a TLS handshake for each byte received, which is held as read, as a message and parsed.
+    pub(super) const HANDSHAKE_EXPANSION: u64 = 4;
     /// The memory of a decoded HTTP/2 head with tiny fields, as a multiple of its size limit.
     pub(crate) const HEAD_EXPANSION: usize = 5;
     /// The buffers and header tables of an HTTP/2 connection.
     pub(crate) const HTTP2_BYTES: u64 = 48 << 10;
-    /// The buffers of a tunnel or a TCP stream.
-    pub(crate) const PIPE_BYTES: u64 = 32 << 10;
 
     pub(super) const CLIENT_CONNECTION: Cost = Cost { bytes: 4 << 10, descriptors: 1 };
     pub(super) const HTTP2_STREAM: Cost = Cost { bytes: Cost::REQUEST_BYTES, descriptors: 0 };

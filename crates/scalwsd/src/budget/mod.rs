@@ -14,9 +14,11 @@ mod fair_queues;
 mod limits;
 mod metrics;
 mod quota;
+mod receive_buffer;
 mod rsa_queue;
 mod scheduler;
 mod socket;
+mod spawner;
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -27,8 +29,8 @@ use parking_lot::Mutex;
 
 use crate::clock;
 use charge::Registry;
+pub(crate) use charge::WindowShare;
 pub use charge::{Charge, EncoderPermit, Reservation};
-pub(crate) use charge::{offload_rsa, spawn};
 pub(crate) use connection_memory::{ConnectionMemory, Part};
 use eviction::Activity;
 pub use eviction::BackendId;
@@ -42,6 +44,7 @@ use scheduler::Scheduler;
 pub(crate) use scheduler::poll_turn;
 pub(crate) use socket::MeteredStream;
 use socket::Sockets;
+pub(crate) use spawner::{offload_rsa, spawn};
 
 /// The reason in the access log for a request or stream that was evicted.
 pub(crate) const EVICTED: &str = "the proxy is overloaded, and this client, namespace or backend uses the most";
@@ -65,6 +68,7 @@ pub struct Budget {
     evicting: Mutex<()>,
     client_encoders: Arc<Quota<Option<IpAddr>>>,
     namespace_encoders: Arc<Quota<u64>>,
+    windows: Arc<Quota<Option<IpAddr>>>,
     scheduler: Scheduler,
     rsa_queue: LazyLock<RsaQueue>,
     sockets: Sockets,
@@ -92,6 +96,7 @@ impl Budget {
             client_encoders: Quota::new(limits.total.bytes / 2),
             // Larger, so that a client with its full share leaves room for the other clients of its namespace.
             namespace_encoders: Quota::new(limits.total.bytes / 3 * 2),
+            windows: Quota::new(limits.total.bytes / 4),
             scheduler: Scheduler::default(),
             rsa_queue: LazyLock::default(),
             sockets: Sockets::default(),
@@ -100,8 +105,22 @@ impl Budget {
 
     /// Measures the load of the threads and the kernel's socket buffers, and enforces the limits. Never returns.
     pub(crate) async fn monitor(self: Arc<Self>) {
-        let is_scarce = || self.metrics.used(Resource::Memory) > self.limits.total.bytes / 2;
-        tokio::join!(self.scheduler.monitor(), self.sockets.monitor(is_scarce), self.recheck_limits());
+        let sockets = self.sockets.monitor(|| self.is_plentiful(), || self.is_scarce());
+        tokio::join!(self.scheduler.monitor(), sockets, self.recheck_limits());
+    }
+
+    /// Returns whether there is memory for buffers that gain little.
+    fn is_plentiful(&self) -> bool {
+        self.metrics.used(Resource::Memory) <= self.limits.total.bytes / 4
+    }
+
+    fn is_scarce(&self) -> bool {
+        self.metrics.used(Resource::Memory) > self.limits.total.bytes / 2
+    }
+
+    /// Returns whether evicted work is far behind in freeing its memory.
+    fn is_overdrawn(&self) -> bool {
+        self.metrics.used(Resource::Memory) > self.limits.total.bytes / 8 * 9
     }
 
     /// An eviction may free less than it expects, as when a request has no connection to its backend yet. Without
@@ -255,6 +274,16 @@ mod tests {
         drop((light, heavy, small));
         reservation.resize(5);
         assert_eq!(budget.metrics.used(Resource::Memory), 5);
+    }
+
+    #[test]
+    fn only_large_heads_are_refused_and_only_until_evicted_work_has_freed_its_memory() {
+        let budget = budget(8 << 20, 64);
+        let [light, heavy] = [1, 2].map(|host| budget.accept([192, 0, 2, host].into()));
+        let memory = heavy.reserve(10 << 20);
+        assert!(light.admits_head(128 << 10) && !light.admits_head(1 << 20));
+        drop(memory);
+        assert!(light.admits_head(1 << 20));
     }
 
     #[test]

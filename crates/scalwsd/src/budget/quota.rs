@@ -12,10 +12,15 @@ use parking_lot::Mutex;
 /// The number of users that can draw on the reserved quarter of a quota at once.
 const RESERVED_SHARES: u64 = 64;
 
+/// In a quota that lends, a user may hold this multiple of what it leaves free.
+const LENDING_FACTOR: u64 = 3;
+
 /// A number of bytes that users share. By default, a user is a namespace.
 #[derive(Debug)]
 pub(crate) struct Quota<K = Arc<str>> {
     capacity: u64,
+    /// How much a user may hold for each byte that it leaves free.
+    factor: u64,
     usage: Mutex<Usage<K>>,
 }
 
@@ -35,7 +40,16 @@ pub(crate) struct QuotaShare<K: Eq + Hash = Arc<str>> {
 
 impl<K: Clone + Eq + Hash> Quota<K> {
     pub(crate) fn new(capacity: u64) -> Arc<Quota<K>> {
-        Arc::new(Quota { capacity, usage: Mutex::new(Usage { total: 0, by_user: HashMap::new() }) })
+        Quota::with_factor(capacity, 1)
+    }
+
+    /// Creates a quota of which one user can take 9/16 instead of 3/8, for work that fails without it.
+    pub(crate) fn lending(capacity: u64) -> Arc<Quota<K>> {
+        Quota::with_factor(capacity, LENDING_FACTOR)
+    }
+
+    fn with_factor(capacity: u64, factor: u64) -> Arc<Quota<K>> {
+        Arc::new(Quota { capacity, factor, usage: Mutex::new(Usage { total: 0, by_user: HashMap::new() }) })
     }
 
     /// Returns an empty share.
@@ -52,7 +66,7 @@ impl<K: Clone + Eq + Hash> Quota<K> {
         let Some(free) = (self.capacity - usage.total).checked_sub(bytes) else { return false };
         let used = usage.by_user.get(user).unwrap_or(&0) + bytes;
         let reserved = self.capacity / 4;
-        used <= reserved / RESERVED_SHARES || used <= free.saturating_sub(reserved)
+        used <= reserved / RESERVED_SHARES || used <= self.factor * free.saturating_sub(reserved)
     }
 }
 
@@ -109,6 +123,14 @@ mod tests {
         drop(shares);
         let usage = quota.usage.lock();
         assert_eq!((usage.total, usage.by_user.len()), (0, 0));
+    }
+
+    #[test]
+    fn a_quota_that_lends_still_has_room_for_every_further_user() {
+        let quota = Quota::lending(CAPACITY);
+        let shares: Vec<_> = (0..RESERVED_SHARES).map(|user| fill(&quota, user)).collect();
+        assert_eq!([shares[0].bytes, shares[1].bytes], [CAPACITY * 9 / 16, CAPACITY * 9 / 64]);
+        assert!(shares.iter().all(|share| share.bytes >= CAPACITY / 256));
     }
 
     #[test]

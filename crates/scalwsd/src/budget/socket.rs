@@ -7,8 +7,9 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use nix::sys::socket::getsockopt;
@@ -19,7 +20,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::{Charge, ConnectionMemory, Part};
+use super::{Charge, ConnectionMemory, Cost, Part, receive_buffer};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Each interval measures this many sockets, or a tenth of all if that is more.
@@ -54,14 +55,61 @@ pub(crate) struct MeteredStream(Arc<Metered>);
 struct Metered {
     stream: Mutex<TcpStream>,
     memory: ConnectionMemory,
+    remote: Remote,
+    /// The charge for the TLS handshake while it lasts, and otherwise 0.
+    handshake_bytes: AtomicU64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Remote {
+    Client,
+    Member,
 }
 
 impl MeteredStream {
+    /// Wraps a connection from a client.
     pub(crate) fn new(stream: TcpStream, charge: &Charge) -> MeteredStream {
+        MeteredStream::register(stream, charge, Remote::Client)
+    }
+
+    /// Wraps a connection to a member.
+    pub(crate) fn to_member(stream: TcpStream, charge: &Charge) -> MeteredStream {
+        if !charge.budget().is_plentiful() {
+            receive_buffer::fix(&stream);
+        }
+        MeteredStream::register(stream, charge, Remote::Member)
+    }
+
+    fn register(stream: TcpStream, charge: &Charge, remote: Remote) -> MeteredStream {
         let memory = ConnectionMemory::new(charge);
-        let metered = Arc::new(Metered { stream: Mutex::new(stream), memory });
+        let metered =
+            Arc::new(Metered { stream: Mutex::new(stream), memory, remote, handshake_bytes: AtomicU64::new(0) });
         charge.budget().sockets.new.lock().push(Arc::downgrade(&metered));
         MeteredStream(metered)
+    }
+
+    /// Charges for a TLS handshake. The charge grows with what the peer sends.
+    pub(crate) fn begin_handshake(&self) {
+        self.charge_handshake(*Cost::HANDSHAKE_BYTES.start());
+    }
+
+    /// Records a read that did not use [`AsyncRead`].
+    pub(crate) fn record_read(&self, bytes: usize) {
+        if let charged @ 1.. = self.0.handshake_bytes.load(Ordering::Relaxed) {
+            let needed = charged + Cost::HANDSHAKE_EXPANSION * bytes as u64;
+            self.charge_handshake(needed.min(*Cost::HANDSHAKE_BYTES.end()));
+        }
+    }
+
+    fn charge_handshake(&self, bytes: u64) {
+        self.0.handshake_bytes.store(bytes, Ordering::Relaxed);
+        self.0.memory.set(Part::Tls, bytes);
+    }
+
+    /// Replaces the charge for the handshake with that for a session.
+    pub(crate) fn end_handshake(&self) {
+        self.0.handshake_bytes.store(0, Ordering::Relaxed);
+        self.0.memory.set(Part::Tls, Cost::TLS_BYTES);
     }
 
     /// Returns the socket. Do not keep the guard across an await.
@@ -94,24 +142,24 @@ impl Drop for MeteredStream {
 }
 
 impl Metered {
-    /// Returns the memory of the send queue.
-    fn measure(&self) -> u32 {
+    /// Returns the memory of the receive queues and of the send queue, in bytes.
+    fn measure(&self) -> (u32, u32) {
         // The lock is released before the resize, because an eviction may drop this socket.
         let (received, sending) = queue_memory(&self.stream.lock());
         self.memory.set(Part::Kernel, u64::from(received) + u64::from(sending));
-        sending
+        (received, sending)
     }
 
     /// Holds a charge until the send queue is empty. An eviction or a timeout resets the connection.
     async fn close_when_acknowledged(self: Arc<Self>) {
-        for part in [Part::Protocol, Part::Frames] {
+        for part in [Part::Tls, Part::Http2, Part::Frames] {
             self.memory.set(part, 0);
         }
         let charge = self.memory.reserve(0).charge_closing_socket();
         self.memory.charge_to(&charge);
         let acknowledged = async {
             let mut delay = Duration::from_millis(10);
-            while self.measure() > SMALL_QUEUE_BYTES {
+            while self.measure().1 > SMALL_QUEUE_BYTES {
                 sleep(delay).await;
                 delay = (2 * delay).min(Duration::from_secs(1));
             }
@@ -124,7 +172,10 @@ impl Metered {
 
 impl AsyncRead for MeteredStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.lock()).poll_read(cx, buffer)
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut *self.lock()).poll_read(cx, buffer))?;
+        self.record_read(buffer.filled().len() - before);
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -163,8 +214,8 @@ pub(super) struct Sockets {
 
 impl Sockets {
     /// Measures each socket at least once per second until it is closed, and more often while memory `is_scarce`.
-    /// Never returns.
-    pub(super) async fn monitor(&self, is_scarce: impl Fn() -> bool) {
+    /// Unless it `is_plentiful`, members that are ahead of their reader get a smaller buffer. Never returns.
+    pub(super) async fn monitor(&self, is_plentiful: impl Fn() -> bool, is_scarce: impl Fn() -> bool) {
         let mut sockets = VecDeque::new();
         loop {
             sleep(INTERVAL).await;
@@ -178,7 +229,10 @@ impl Sockets {
             }
             for number in 1..=count {
                 if let Some(socket) = sockets.pop_front().and_then(|socket| socket.upgrade()) {
-                    socket.measure();
+                    let (received, _) = socket.measure();
+                    if socket.remote == Remote::Member && received > receive_buffer::FIXED_BYTES && !is_plentiful() {
+                        receive_buffer::fix(&socket.stream.lock());
+                    }
                     sockets.push_back(Arc::downgrade(&socket));
                 }
                 if number % 1_024 == 0 {

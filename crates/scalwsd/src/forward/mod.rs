@@ -28,11 +28,11 @@ use tokio::time::Instant;
 
 use crate::budget::Charge;
 use crate::policy::{Admission, expand_headers};
-use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody, UnreadBody};
+use crate::protocol::body::{Account, BodyError, FREE_BYTES, RequestBody, ResponseBody, UnreadBody};
 use crate::protocol::headers::{self, HeaderEdits, Origin};
 use crate::telemetry::RequestRecord;
 use crate::telemetry::route_metrics::FragmentSeries;
-use crate::upstream::{Attempts, Client, ProxyHeader, SendError, UpstreamResponse};
+use crate::upstream::{Attempts, Client, DEFAULT_IDLE_MS, ProxyHeader, SendError, UpstreamResponse};
 pub use action::Forward;
 use action::ShareChanges;
 use destination::Destination;
@@ -263,14 +263,19 @@ impl<'a> ForwardContext<'a> {
         // The route may have enlarged the head, which is also held encoded. A step of the budget is one expanded byte.
         let copies = 2 + options.mirrors.len() as u64 + u64::from(plan.page.is_some());
         let head = copies * headers::request_memory(request.uri(), request.headers());
-        let _memory = self.charge.reserve_head(head + self.admission.memory() + self.budget.used() as u64);
+        let head = head + self.admission.memory() + self.budget.used() as u64;
+        if !self.charge.admits_head(head) {
+            return Err(SendError::evicted());
+        }
+        let _memory = self.charge.reserve_head(head);
+
         let progress = record.progress.clone();
         let progress = progress.as_deref();
         let deadline = plan.deadline;
         // HTTP/2 pools always stream: a gRPC client may wait for a response before ending its request.
         if progress.is_some() && !stream_request && pool.protocol != UpstreamProtocol::H2 {
             // Boxed to keep the future small for requests without a body.
-            Box::pin(buffer(request, &pool.account, deadline)).await?;
+            Box::pin(buffer(request, &pool.account, self.charge, deadline)).await?;
         }
         let strategy = plan.destination.strategy;
         let retry = &options.retry;
@@ -284,8 +289,20 @@ impl<'a> ForwardContext<'a> {
         let client = Some(Client { address: origin.client, pinned: &peer.pinned, proxy_header: header.as_deref() });
         let retries = *retries;
         let charge = self.charge;
-        let attempts =
-            Attempts { pool, strategy, timeouts, deadline, retry, retries, head_bytes, progress, client, charge };
+        let keep_alive_ms = origin.options.backend_idle_ms.unwrap_or(DEFAULT_IDLE_MS);
+        let attempts = Attempts {
+            pool,
+            strategy,
+            timeouts,
+            deadline,
+            retry,
+            retries,
+            head_bytes,
+            keep_alive_ms,
+            progress,
+            client,
+            charge,
+        };
         attempts.run(request, record).await
     }
 }
@@ -294,8 +311,10 @@ impl<'a> ForwardContext<'a> {
 async fn buffer(
     request: &mut Request<RequestBody>,
     account: &Account,
+    charge: &Charge,
     deadline: Option<Instant>,
 ) -> Result<(), BodyError> {
+    let _outside_quota = charge.reserve(FREE_BYTES as u64);
     let buffering = request.body_mut().buffer(account);
     match deadline {
         Some(deadline) => tokio::time::timeout_at(deadline, buffering).await.map_err(|_| BodyError::TimedOut)??,

@@ -128,7 +128,7 @@ impl Drop for ActiveTunnel {
 /// Relays bytes until both sides close. An upgraded connection is never reused.
 async fn tunnel(mut in_flight: InFlight, client: Connection, member: Connection, idle_ms: u64) {
     let _active = ActiveTunnel::new(&in_flight.record.telemetry().metrics.tunnels_active);
-    let outcome = pipe(client, member, idle_ms).await;
+    let outcome = pipe(client.memory(), client, member, idle_ms).await;
     in_flight.record.set_sent(outcome.sent, true);
     in_flight.record.tunnel_received = outcome.received;
     if let Some(why) = outcome.why {

@@ -3,8 +3,9 @@
 mod action;
 mod routing;
 
+use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -38,6 +39,8 @@ pub struct Proxy {
     pub reloads: watch::Sender<()>,
     /// How long a stream stays open after its route is gone.
     pub drain_timeout: Duration,
+    /// Health checks fail while this file exists.
+    pub(crate) terminating_file: OnceLock<PathBuf>,
     /// The metrics and the access log.
     pub telemetry: Arc<Telemetry>,
     /// The open client connections.
@@ -52,7 +55,9 @@ impl Proxy {
         let connections = OpenConnections::new(telemetry.metrics.connections_active.clone());
         let snapshot = ArcSwap::default();
         let reloads = watch::Sender::new(());
-        Arc::new(Proxy { snapshot, reloads, drain_timeout, telemetry: Arc::new(telemetry), connections, budget })
+        let telemetry = Arc::new(telemetry);
+        let terminating_file = OnceLock::new();
+        Arc::new(Proxy { snapshot, reloads, drain_timeout, terminating_file, telemetry, connections, budget })
     }
 
     /// Returns the metrics.
@@ -74,6 +79,32 @@ impl Handler {
     /// Returns whether the listener has started to drain. This takes no lock.
     pub(crate) fn is_draining(&self) -> bool {
         !matches!(self.draining.has_changed(), Ok(false))
+    }
+
+    /// Returns whether load balancers should send new connections here.
+    fn is_healthy(&self) -> bool {
+        !self.is_draining() && !self.proxy.terminating_file.get().is_some_and(|file| file.exists())
+    }
+
+    /// Counts and logs an HTTP/1 request whose head was rejected with `status`. `head` has what is known of it.
+    pub(crate) fn record_unparsed(&self, peer: &Arc<Peer>, head: &Parts, status: StatusCode) {
+        let snapshot = self.proxy.snapshot.load();
+        let options = &snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by).options;
+        let telemetry = Arc::clone(&self.proxy.telemetry);
+        telemetry.traffic.record_unreadable();
+
+        let client = peer.first_hop(&options.forwarding, &head.headers);
+        let mut record = RequestRecord::new(telemetry, Arc::clone(peer), head, client.address, options.access_log);
+        if let Ok(authority) = validate::check(head, peer.tls) {
+            record.set_authority(&authority);
+        }
+        record.reason = Some(Reason::BadRequest);
+        record.set_status(status);
+        record.explain(match status {
+            StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE => "the request head exceeds clients.maxHeaderBytes",
+            StatusCode::URI_TOO_LONG => "the request target is too long",
+            _ => "the request is not valid HTTP/1",
+        });
     }
 
     /// Returns the response to a request. `rejection` is set if its HTTP/1 framing is ambiguous.
@@ -117,7 +148,7 @@ impl Handler {
                 let origin = peer.origin(client, &authority, &options.forwarding, head.version, None);
                 let path = router::normalize(head.uri.path()).unwrap_or_default();
                 decoration.expand(&origin.request_info(head, &path, None, &budget));
-                return decoration.apply(unrouted.respond(record, head.version, self.is_draining()));
+                return decoration.apply(unrouted.respond(record, head.version, || self.is_healthy()));
             }
         };
         if let Some(recording) = &routed.route.recording {
@@ -255,8 +286,13 @@ async fn admit(
         if let Some(pool) = route.pools().next() {
             charge.set_backend(pool.id);
         }
-        let _headers = charge.reserve_head(admission.memory() + routed.budget.used() as u64);
-        charge.unless_evicted(pin!(admission.decide(&request, body, &mut record.slots))).await
+        let expanded = admission.memory() + routed.budget.used() as u64;
+        if charge.admits_head(expanded) {
+            let _headers = charge.reserve_head(expanded);
+            charge.unless_evicted(pin!(admission.decide(&request, body, &mut record.slots))).await
+        } else {
+            None
+        }
     };
     record.id = admission.request_id();
     // No result is reliable once the budget is spent.

@@ -151,7 +151,7 @@ impl Unrouted {
         self,
         mut record: Box<RequestRecord>,
         version: Version,
-        is_draining: bool,
+        is_healthy: impl FnOnce() -> bool,
     ) -> Response<ResponseBody> {
         match self {
             Unrouted::Challenge(body) => {
@@ -162,7 +162,7 @@ impl Unrouted {
             }
             Unrouted::Early(EarlyResponse::HealthCheck) => {
                 record.skip_access_log();
-                let status = if is_draining { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+                let status = if is_healthy() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
                 local_response(record, Reason::HealthCheck, status)
             }
             // No GOAWAY: the connection still serves its own SNI, and some clients discard a response that follows one.

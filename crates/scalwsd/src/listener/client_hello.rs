@@ -45,6 +45,7 @@ struct TeeReader<'a> {
 impl Read for TeeReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.stream.lock().try_read(buffer)?;
+        self.stream.record_read(read);
         self.taken.extend_from_slice(&buffer[..read]);
         Ok(read)
     }

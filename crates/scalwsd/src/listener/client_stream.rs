@@ -24,8 +24,6 @@ const HTTP2_READ_BURST: usize = 32 << 10;
 const HTTP2_WRITE_BYTES: usize = 16 << 10;
 /// What waits for a client that accepts no data: one frame of the response, the TLS send buffer, and the kernel's.
 const BLOCKED_BYTES: usize = 192 << 10;
-/// Input is charged in whole multiples of this size, so that ordinary requests cause no update.
-const INPUT_UNIT: usize = 4 << 10;
 
 /// The stream of an HTTP client.
 #[derive(Debug)]
@@ -37,9 +35,6 @@ pub(super) struct ClientStream<S: Socket> {
     send_timeout: Duration,
     write_timer: Option<Pin<Box<Sleep>>>,
     head_bytes: usize,
-    last_read: usize,
-    /// The input that may still be in memory: the last read before the last write, and all reads since.
-    input: usize,
     /// The bytes that were written since the kernel last had little to send.
     unchecked: usize,
     buffers: Reservation,
@@ -76,8 +71,6 @@ impl<S: Socket> ClientStream<S> {
             send_timeout: limits.send_timeout(),
             write_timer: None,
             head_bytes: limits.head_bytes as usize,
-            last_read: 0,
-            input: 0,
             unchecked: 0,
             buffers: charge.reserve(0),
         }
@@ -90,13 +83,9 @@ impl<S: Socket> ClientStream<S> {
     }
 
     fn update_buffers(&mut self) {
-        let input = match &self.http2 {
-            Some(http2) if http2.detector.is_in_field_block() => Cost::HEAD_EXPANSION * self.head_bytes,
-            // Streams charge their own data.
-            Some(_) => 0,
-            // A growing buffer has up to twice the capacity that it needs.
-            None => 2 * (self.input.min(self.head_bytes.max(64 << 10)) / INPUT_UNIT * INPUT_UNIT),
-        };
+        // HTTP/2 streams and HTTP/1 connections charge their other input themselves.
+        let is_in_head = self.http2.as_ref().is_some_and(|http2| http2.detector.is_in_field_block());
+        let input = if is_in_head { Cost::HEAD_EXPANSION * self.head_bytes } else { 0 };
         let output = if self.write_timer.is_some() { BLOCKED_BYTES } else { 0 };
         let grown = self.http2.as_ref().map_or(0, |http2| 2 * http2.buffer_peak.saturating_sub(HTTP2_WRITE_BYTES));
         self.buffers.resize((input + output + grown) as u64);
@@ -145,7 +134,6 @@ impl<S: Socket> ClientStream<S> {
     fn limit<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.write_timer = None;
-            self.input = self.last_read;
             self.update_buffers();
             return written;
         }
@@ -190,10 +178,8 @@ impl<S: Socket> AsyncRead for ClientStream<S> {
         if let Some(http2) = http2 {
             http2.burst.0.store(earlier + read.len(), Ordering::Relaxed);
             http2.detector.inspect(read)?;
+            self.update_buffers();
         }
-        self.last_read = read.len();
-        self.input = self.input.saturating_add(read.len());
-        self.update_buffers();
         Poll::Ready(Ok(()))
     }
 }

@@ -128,7 +128,10 @@ async fn serve(
     });
     let handler = Handler { proxy, accepted_by, draining: stop };
     let result = match version {
-        Version::Http1 => http1::serve(Connection::new(stream), &handler, &peer, &charge, &limits).await,
+        Version::Http1 => {
+            let connection = Connection::new(stream).with_input_charge(&charge);
+            http1::serve(connection, &handler, &peer, &charge, &limits).await
+        }
         Version::Http2 => {
             let allowance = Arc::<Allowance>::default();
             let burst = ReadBurst::default();
@@ -142,6 +145,7 @@ async fn serve(
                 allowance,
                 burst,
                 limits,
+                uploaded: Arc::default(),
             };
             // Boxed, so that HTTP/1 connections do not pay for its size.
             Box::pin(http2::serve(stream, context)).await

@@ -1,5 +1,6 @@
 //! Terminates, passes through or rejects a TLS connection based on its SNI.
 
+use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,17 +9,18 @@ use http::StatusCode;
 use proxy_api::traffic::TrafficSample;
 use router::Reason;
 use rustls::server::ClientHello;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, ReadBuf};
 use tokio_rustls::server::TlsStream;
 
 use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls};
 use super::shutdown::stopped;
 use super::stream::Stream;
-use crate::budget::{Cost, MeteredStream};
+use crate::budget::MeteredStream;
 use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::TlsMark;
 use crate::protocol::http1::Connection;
+use crate::protocol::socket::Socket;
 use crate::snapshot::{Handshake, Protocol, is_unrouted_stream};
 use crate::tls::Server;
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
@@ -53,6 +55,15 @@ enum Established {
     Terminated(Box<Stream>, Box<TlsStream<MeteredStream>>),
     /// With the bytes that were already read.
     Passthrough(Box<Stream>, MeteredStream, Vec<u8>),
+}
+
+impl Established {
+    fn tcp(&self) -> &MeteredStream {
+        match self {
+            Established::Http { socket, .. } | Established::Terminated(_, socket) => socket.tcp(),
+            Established::Passthrough(_, socket, _) => socket,
+        }
+    }
 }
 
 /// Returns `None` to reject the handshake with an alert.
@@ -97,15 +108,21 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
 
 /// Performs the handshake and serves the connection.
 pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, mut accepted: Box<Accepted>) {
-    let mut memory = accepted.charge.reserve(Cost::HANDSHAKE_BYTES);
+    let handshake = async {
+        poll_fn(|cx| socket.lock().poll_peek(cx, &mut ReadBuf::new(&mut [0]))).await?;
+        socket.begin_handshake();
+        // Boxed, so that the memory is held neither before the first byte nor after the handshake.
+        let established = Box::pin(handshake(&proxy, socket, &accepted)).await?;
+        established.tcp().end_handshake();
+        io::Result::Ok(established)
+    };
     let established = tokio::select! {
-        // Boxed, so that the memory is freed after the handshake.
-        established = tokio::time::timeout(TIMEOUT, Box::pin(handshake(&proxy, socket, &accepted))) => established,
+        established = tokio::time::timeout(TIMEOUT, handshake) => established,
         // No request has arrived, so the connection can close immediately.
         () = stopped(&accepted.stop) => return,
         () = accepted.charge.evicted() => return,
     };
-    memory.resize(Cost::TLS_BYTES);
+
     match established {
         Ok(Ok(Established::Http { socket, client_auth, server_name })) => {
             let version = match socket.get_ref().1.alpn_protocol() {

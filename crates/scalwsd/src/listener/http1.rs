@@ -11,7 +11,6 @@ use config::ClientLimits;
 use http::header::{CONNECTION, CONTENT_LENGTH, TE};
 use http::{HeaderValue, Method, Response, StatusCode, Version};
 use hyper::body::Body;
-use router::Reason;
 use tokio::io::AsyncWriteExt;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep, timeout};
@@ -104,8 +103,7 @@ async fn serve_requests(
                 box_in_place(|| exchange(connection, head, handler, peer, charge)).await?
             }
             Some(Err(status)) => {
-                handler.proxy.metrics().count_local_response(Reason::BadRequest);
-                handler.proxy.telemetry.traffic.record_unreadable();
+                handler.record_unparsed(peer, &head::summarize(&connection.input()), status);
                 Box::pin(reject(connection, status)).await?
             }
             None => Next::Close,
@@ -154,7 +152,6 @@ fn exchange(
         let watched = connection.clone();
         let is_readable = connection.begin_response(&mut out);
         if let ResponseBody::Upgrade(_) = response.body() {
-            memory.resize(Cost::REQUEST_BYTES + Cost::PIPE_BYTES);
             return Box::pin(upgrade(connection, out, response)).await;
         }
         memory.resize(Cost::REQUEST_BYTES + excess_memory(response.headers()));

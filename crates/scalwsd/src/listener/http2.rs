@@ -3,6 +3,7 @@
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime};
 
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::boxed_future::box_in_place;
 use super::client_stream::ReadBurst;
 use super::shutdown::stopped;
+use super::upload_window::{LARGE_WINDOW, UploadWindow};
 use crate::budget::{Charge, ConnectionMemory, Cost, poll_turn};
 use crate::clock;
 use crate::handler::Handler;
@@ -33,6 +35,10 @@ use crate::protocol::http2::{CONNECTION_WINDOW, MAX_STREAMS, SEND_BUFFER, STREAM
 use crate::protocol::http2_flood::Allowance;
 use crate::protocol::socket::Socket;
 
+/// A client that resets a stream after waiting this long has hit a deadline, and is not flooding. With
+/// [`MAX_STREAMS`], it cannot start more requests that way than by letting them complete.
+const PATIENCE_NS: u64 = 20_000_000;
+
 /// What the streams of a connection share.
 pub(super) struct ConnectionContext<'a> {
     pub(super) handler: &'a Handler,
@@ -42,6 +48,8 @@ pub(super) struct ConnectionContext<'a> {
     pub(super) allowance: Arc<Allowance>,
     pub(super) burst: ReadBurst,
     pub(super) limits: ClientLimits,
+    /// The bytes of large request bodies since the window was last updated.
+    pub(super) uploaded: Arc<AtomicUsize>,
 }
 
 impl ConnectionContext<'_> {
@@ -68,6 +76,8 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
         .max_pending_accept_reset_streams(2 * MAX_STREAMS as usize)
         .max_header_list_size(limits.head_bytes)
         .max_send_buffer_size(SEND_BUFFER)
+        // The default would grow with the connection's window.
+        .data_frame_budget(CONNECTION_WINDOW as usize / 2)
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW);
     let handshake = charge.unless_evicted(Box::pin(timeout(limits.header_timeout(), builder.handshake(stream)))).await;
@@ -90,6 +100,8 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
     let mut is_closing = false;
     let mut is_multiplexing = false;
     let mut have_streams_run = true;
+    let mut upload_window = UploadWindow::default();
+    let mut window = STREAM_WINDOW;
     poll_fn(|cx| {
         // Every `poll_accept` reads, so without a limit this loop would decode all heads before any is handled.
         if have_streams_run {
@@ -106,6 +118,16 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
         }
         while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
         have_streams_run = poll_turn(cx).is_ready();
+
+        let uploaded = context.uploaded.swap(0, Ordering::Relaxed);
+        let wanted = upload_window.poll_size(cx, uploaded, streams.len() - 1, charge);
+        // This fails until the client has acknowledged the last change, which wakes this task.
+        if wanted != window && connection.set_initial_window_size(wanted).is_ok() {
+            window = wanted;
+            connection.set_target_window_size(MAX_STREAMS * LARGE_WINDOW);
+            cx.waker().wake_by_ref();
+        }
+
         let has_only_placeholder = streams.len() == 1;
         if !is_idle && has_only_placeholder {
             is_idle = true;
@@ -148,8 +170,10 @@ fn serve_stream(
     async move {
         let charge = context.charge.open_stream();
         let is_head = head.method == Method::HEAD;
+        let began_ns = clock::coarse_ns();
         let response = {
             let body = ReceivedBody::http2(stream, &head.headers);
+            body.count_large_in(&context.uploaded);
             let handling = pin!(context.handler.handle(context.peer, &charge, &mut head, body, None));
             let mut handling = pin!(charge.unless_evicted(handling));
             poll_fn(|cx| match respond.poll_reset(cx) {
@@ -165,7 +189,12 @@ fn serve_stream(
         };
         // Sending the response takes as long as the client likes.
         drop(head);
-        let Some(response) = response else { return };
+        let Some(response) = response else {
+            if clock::coarse_ns() - began_ns >= PATIENCE_NS {
+                context.allowance.add_frame(0);
+            }
+            return;
+        };
         let (mut head, body) = response.into_parts();
         remove_hop_by_hop(&mut head.headers);
         if !head.headers.contains_key(DATE) {

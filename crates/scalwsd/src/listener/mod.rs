@@ -11,6 +11,7 @@ mod proxy_protocol;
 mod shutdown;
 mod stream;
 mod udp;
+mod upload_window;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -111,8 +111,7 @@ impl Stream {
         let charge = &accepted.charge;
         charge.begin_request(accepted.client.ip());
         charge.set_backend(self.backend.pool.id);
-        let member_tls = if self.backend.pool.tls.is_some() { Cost::TLS_BYTES } else { 0 };
-        let _buffers = charge.reserve(Cost::PIPE_BYTES + member_tls);
+        let _state = charge.reserve(Cost::REQUEST_BYTES);
         let _member_socket = proxy.budget.pin(Cost::DESCRIPTOR);
         proxy.budget.pace().await;
         let is_own = |address| proxy.snapshot.load().is_own_listener(Transport::Tcp, address);
@@ -139,7 +138,7 @@ impl Stream {
         let member = InspectWriter::new(member, |bytes| self.record.count_received(bytes.len()));
         let idle_ms = accepted.accepted_by.options.stream_idle_ms.unwrap_or(IDLE_MS);
         let why = tokio::select! {
-            outcome = pipe(client, member, idle_ms) => outcome.why.map(Into::into),
+            outcome = pipe(client.memory(), client, member, idle_ms) => outcome.why.map(Into::into),
             refusal = self.revoked(proxy, &accepted) => Some(refusal.why.into()),
             () = charge.evicted() => Some(EVICTED.into()),
         };

@@ -1,17 +1,22 @@
 //! Copies bytes between a client and a member in both directions, with half-close support.
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::{Pin, pin};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use futures_util::future::poll_immediate;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::time::timeout;
+use tokio_util::io::poll_read_buf;
 
+use crate::budget::ConnectionMemory;
 use crate::clock;
 
-/// The buffer size per direction.
+/// The maximum bytes of one read.
 const BUFFER: usize = 16 * 1024;
 /// The longest idle timeout once one end has closed its half. No read reports it if that end disappears later.
 const HALF_CLOSED_MS: u64 = 300_000;
@@ -61,7 +66,9 @@ impl Activity {
 /// Copies until both directions close or the pipe is idle for `idle_ms` (0 disables this until one end has closed).
 ///
 /// An error in one direction does not stop the other, because an end that is gone may have sent more before.
+/// Data that waits for an end counts for `memory`.
 pub(crate) async fn pipe(
+    memory: Option<ConnectionMemory>,
     client: impl AsyncRead + AsyncWrite,
     member: impl AsyncRead + AsyncWrite,
     idle_ms: u64,
@@ -73,8 +80,8 @@ pub(crate) async fn pipe(
     let member = End::default();
     let both = async {
         tokio::join!(
-            copy((client_read, &client), (member_write, &member), &activity),
-            copy((member_read, &member), (client_write, &client), &activity)
+            copy((client_read, &client), (member_write, &member), &activity, memory.as_ref()),
+            copy((member_read, &member), (client_write, &client), &activity, memory.as_ref())
         )
     };
     let timed_out = tokio::select! {
@@ -89,28 +96,27 @@ async fn copy(
     (mut reader, from): (impl AsyncRead + Unpin, &End),
     (mut writer, to): (impl AsyncWrite + Unpin, &End),
     activity: &Activity,
+    memory: Option<&ConnectionMemory>,
 ) {
-    let mut buffer = vec![0; BUFFER];
     let mut discarded = 0;
     while discarded <= LINGER_BYTES {
-        let read = reader.read(&mut buffer).await.unwrap_or_else(|error| {
+        let data = read(&mut reader).await.unwrap_or_else(|error| {
             // Many TLS clients close their half without `close_notify`.
             if error.kind() != io::ErrorKind::UnexpectedEof {
                 activity.fail(from, &error);
             }
-            0
+            Vec::new()
         });
-        if read == 0 {
+        if data.is_empty() {
             break;
         } else if to.error.get().is_some() {
             // Closing a socket with unread data resets it, which drops what it has not sent yet.
-            discarded += read;
+            discarded += data.len();
             continue;
         }
         activity.touch();
-        let write = async { writer.write_all(buffer.get(..read).unwrap_or_default()).await.and(writer.flush().await) };
-        match write.await {
-            Ok(()) => drop(to.written.fetch_add(read as u64, Ordering::Relaxed)),
+        match write(&mut writer, &data, memory).await {
+            Ok(()) => drop(to.written.fetch_add(data.len() as u64, Ordering::Relaxed)),
             Err(error) => activity.fail(to, &error),
         }
         activity.touch();
@@ -123,6 +129,29 @@ async fn copy(
     from.is_drained.store(true, Ordering::Relaxed);
     activity.touch();
     activity.closing.notify_one();
+}
+
+/// Returns the next data, which is empty at the end. There is no buffer while this waits, because most pipes are idle.
+fn read(reader: &mut (impl AsyncRead + Unpin)) -> impl Future<Output = io::Result<Vec<u8>>> {
+    poll_fn(|cx| {
+        let mut data = Vec::with_capacity(BUFFER);
+        poll_read_buf(Pin::new(&mut *reader), cx, &mut data).map_ok(|_| data)
+    })
+}
+
+async fn write(
+    writer: &mut (impl AsyncWrite + Unpin),
+    data: &[u8],
+    memory: Option<&ConnectionMemory>,
+) -> io::Result<()> {
+    let mut writing = pin!(async { writer.write_all(data).await.and(writer.flush().await) });
+    if let Some(result) = poll_immediate(&mut writing).await {
+        return result;
+    }
+
+    // TLS holds an encrypted copy.
+    let _waiting = memory.map(|memory| memory.reserve(2 * BUFFER));
+    writing.await
 }
 
 fn timeout_ms(ends: [&End; 2], idle_ms: u64) -> Option<u64> {
@@ -148,13 +177,15 @@ async fn idle_timeout(ends: [&End; 2], activity: &Activity, idle_ms: u64) -> u64
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt;
+
     use super::*;
 
     #[tokio::test]
     async fn bytes_are_piped_both_ways_until_both_ends_are_done() {
         let (mut client, near) = tokio::io::duplex(64);
         let (far, mut member) = tokio::io::duplex(64);
-        let piping = tokio::spawn(pipe(near, far, 0));
+        let piping = tokio::spawn(pipe(None, near, far, 0));
         client.write_all(b"to the member").await.unwrap();
         client.shutdown().await.unwrap();
         let mut text = String::new();
@@ -173,7 +204,7 @@ mod tests {
         for is_client_gone in [true, false] {
             let ((client, near), (far, member)) = (tokio::io::duplex(64), tokio::io::duplex(1 << 20));
             let (mut slow, mut gone) = (client, member);
-            let piping = tokio::spawn(if is_client_gone { pipe(far, near, 0) } else { pipe(near, far, 0) });
+            let piping = tokio::spawn(if is_client_gone { pipe(None, far, near, 0) } else { pipe(None, near, far, 0) });
             gone.write_all(&[1; 100_000]).await.unwrap();
             drop(gone);
             let (mut buffer, mut received) = ([0; 64], 0);
@@ -192,7 +223,7 @@ mod tests {
         let ((client, near), (far, mut member)) = (tokio::io::duplex(64), tokio::io::duplex(BUFFER));
         drop(client);
         let mut endless = tokio::io::repeat(1);
-        let (outcome, sent) = tokio::join!(pipe(near, far, 0), tokio::io::copy(&mut endless, &mut member));
+        let (outcome, sent) = tokio::join!(pipe(None, near, far, 0), tokio::io::copy(&mut endless, &mut member));
         assert!(outcome.why.is_some() && sent.is_err());
     }
 
@@ -210,7 +241,7 @@ mod tests {
     #[tokio::test]
     async fn an_idle_pipe_times_out() {
         let ((_client, near), (far, _member)) = (tokio::io::duplex(64), tokio::io::duplex(64));
-        let PipeOutcome { sent, why, .. } = pipe(near, far, 20).await;
+        let PipeOutcome { sent, why, .. } = pipe(None, near, far, 20).await;
         assert_eq!((sent, why.as_deref()), (0, Some("idle timeout after 20 ms")));
     }
 }

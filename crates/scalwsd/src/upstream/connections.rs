@@ -9,6 +9,8 @@ use tokio::sync::oneshot;
 use super::sender::{ConnectionKey, Sender};
 use crate::clock;
 
+/// The idle timeout of subrequests, and of requests whose listener sets none.
+pub const DEFAULT_IDLE_MS: u64 = 60_000;
 /// The idle connections per member and [`ConnectionKey`] that are kept until they expire.
 const IDLE_KEPT: usize = 128;
 /// How long further ones are kept. Under load, responses arrive in batches, and closing their connections at once would
@@ -25,7 +27,9 @@ pub(super) struct ReuseLimits {
 }
 
 impl ReuseLimits {
-    pub(super) const DEFAULT: ReuseLimits = ReuseLimits { idle_ms: 60_000, age_ms: u64::MAX };
+    pub(super) fn idle_for(idle_ms: u64) -> ReuseLimits {
+        ReuseLimits { idle_ms, age_ms: u64::MAX }
+    }
 }
 
 /// The connections of a member.
@@ -47,6 +51,7 @@ impl Idle {
     fn is_usable(&self, now_ms: u64, limits: ReuseLimits) -> bool {
         now_ms.saturating_sub(self.used_ms) <= limits.idle_ms
             && now_ms.saturating_sub(self.sender.opened_ms) <= limits.age_ms
+            && now_ms < self.sender.expires_ms
             && !self.sender.charge.is_evicted()
             && !self.sender.is_closed()
     }
@@ -112,7 +117,7 @@ impl Connections {
     pub(crate) fn sweep(&self) {
         let now_ms = clock::now_ms();
         self.idle.lock().retain_mut(|(_, idle)| {
-            idle.retain(|idle| idle.is_usable(now_ms, ReuseLimits::DEFAULT));
+            idle.retain(|idle| idle.is_usable(now_ms, ReuseLimits::idle_for(idle.sender.idle_ms)));
             let unneeded = idle.partition_point(|idle| now_ms.saturating_sub(idle.used_ms) > SURPLUS_IDLE_MS);
             idle.drain(..unneeded.min(idle.len().saturating_sub(IDLE_KEPT)));
             !idle.is_empty()

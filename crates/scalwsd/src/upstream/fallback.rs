@@ -65,9 +65,9 @@ impl Pool {
         Some(member.unwrap_or_else(|| cluster_ip.start_request()))
     }
 
-    /// Returns which idle connections may be reused.
-    pub(super) fn reuse_limits(&self) -> ReuseLimits {
-        if self.active_fallback().is_some() { STALE_REUSE } else { ReuseLimits::DEFAULT }
+    /// Returns which idle connections may be reused, if the members are stale.
+    pub(super) fn stale_reuse_limits(&self) -> Option<ReuseLimits> {
+        self.active_fallback().map(|_| STALE_REUSE)
     }
 
     /// Returns whether a UDP flow may stay with its member.

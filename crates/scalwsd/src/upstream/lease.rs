@@ -94,10 +94,10 @@ impl Pool {
             header.send(&mut stream, address).await?;
         }
         let refused = |why: String| ConnectError::Refused { address, why };
-        let stream = MeteredStream::new(stream, request);
-        let tls_bytes = if self.tls.is_some() { Cost::TLS_BYTES } else { 0 };
-        let http2_bytes = if key.http2 { Cost::HTTP2_BYTES } else { 0 };
-        stream.memory().set(Part::Protocol, tls_bytes + http2_bytes);
+        let stream = MeteredStream::to_member(stream, request);
+        if key.http2 {
+            stream.memory().set(Part::Http2, Cost::HTTP2_BYTES);
+        }
         let mut stream = MemberStream::new(stream, load.member().connections().removal());
         // After an upgrade, a healthy peer may stop reading.
         if !upgrade {

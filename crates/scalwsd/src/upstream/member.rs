@@ -1,7 +1,7 @@
 //! Tracks the load, passive health and idle connections of one member.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,6 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::net::TcpStream;
 
+use super::address_family;
 use super::connections::Connections;
 use super::health::Health;
 use crate::clock;
@@ -191,13 +192,10 @@ impl Member {
         Ok(stream)
     }
 
-    /// Opens a connected, non-blocking UDP socket. A missing route starts the backoff.
+    /// Opens a connected, non-blocking UDP socket. A failure starts the backoff.
     pub(crate) fn connect_udp(&self) -> io::Result<UdpSocket> {
-        let any: IpAddr =
-            if self.address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        let socket = UdpSocket::bind((any, 0))?;
+        let socket = address_family::connect_udp(self.address).inspect_err(|_| self.record_failure())?;
         socket.set_nonblocking(true)?;
-        socket.connect(self.address).inspect_err(|_| self.record_failure())?;
         Ok(socket)
     }
 

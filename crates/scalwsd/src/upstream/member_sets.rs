@@ -12,6 +12,7 @@ use proxy_api::members::MemberSet;
 use proxy_api::{Digest, MemberTree};
 use tokio::sync::SetOnce;
 
+use super::address_family::{has_route, take_unreachable};
 use super::freshness::Freshness;
 use super::locality::Locality;
 use super::member::Member;
@@ -44,6 +45,8 @@ pub struct MemberList {
     all: Group,
     /// The members that are hinted for this proxy's node, and for its zone.
     local: Box<[Group]>,
+    /// The addresses of a family that this proxy has no route for. They are not members.
+    unreachable: Box<[SocketAddr]>,
     /// Built on first use.
     ring: OnceLock<Box<Ring>>,
 }
@@ -133,6 +136,7 @@ impl Targets {
     pub(super) fn set_with_hints(&self, mut addresses: Vec<SocketAddr>, hints: &[Vec<SocketAddr>]) {
         addresses.sort_unstable();
         addresses.dedup();
+        let unreachable = take_unreachable(&mut addresses, has_route).into();
         let old = self.load();
         for member in old.iter() {
             if addresses.binary_search(&member.address).is_err() {
@@ -147,11 +151,12 @@ impl Targets {
         let find = |address| all.members.binary_search_by_key(address, |m| m.address).ok();
         let local = hints.iter().map(|hint| hint.iter().filter_map(find).map(|at| Arc::clone(&all.members[at])));
         let local = local.map(|members| Group::new(members.collect())).filter(|group| !group.members.is_empty());
-        self.members.store(Arc::new(MemberList { local: local.collect(), all, ring: OnceLock::new() }));
+        self.members.store(Arc::new(MemberList { local: local.collect(), all, unreachable, ring: OnceLock::new() }));
     }
 
     fn addresses(&self) -> Vec<SocketAddr> {
-        self.load().iter().map(|member| member.address).collect()
+        let members = self.load();
+        members.iter().map(|member| member.address).chain(members.unreachable.iter().copied()).collect()
     }
 }
 

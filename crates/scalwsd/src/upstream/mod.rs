@@ -1,5 +1,6 @@
 //! Sends requests to the members of a pool, with load balancing, connection reuse, timeouts and retries.
 
+mod address_family;
 mod balancing;
 mod connections;
 pub mod dns;
@@ -41,6 +42,7 @@ use crate::budget::{BackendId, Budget, Cost, EVICTED};
 use crate::protocol::body::{Account, RequestBody, ResponseBody};
 use crate::protocol::headers::{excess_memory, request_memory};
 pub use balancing::Strategy;
+pub use connections::DEFAULT_IDLE_MS;
 pub use fallback::Fallback;
 pub use lease::Lease;
 pub use locality::Locality;
@@ -189,6 +191,7 @@ impl Pool {
             retry: &Retry::default(),
             retries: DEFAULT_RETRIES,
             head_bytes: None,
+            keep_alive_ms: DEFAULT_IDLE_MS,
             progress: None,
             client: None,
         };

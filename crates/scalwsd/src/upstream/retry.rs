@@ -1,7 +1,7 @@
 //! Decides when a failed upstream request is retried, and runs the attempts.
 //!
-//! A request that reached no member is safe to retry. Any other is retried only if its body can be sent again and its
-//! method is idempotent (or `nonIdempotent` is set). The route's [`Retry`] selects which failures qualify.
+//! A request that no member has processed is safe to retry. Any other is retried only if its body can be sent again and
+//! its method is idempotent (or `nonIdempotent` is set). The route's [`Retry`] selects which failures qualify.
 //! Retries that add load to a backend also need room in its retry budget.
 //!
 //! `Attempts::attempt` maps each outcome to a `Decision`. The tests are in `tests/it/retries.rs`.
@@ -36,6 +36,9 @@ pub(super) const DEFAULT_RETRIES: u8 = 2;
 /// The longest backoff, as a multiple of the base interval.
 const BACKOFF_FACTOR_MAX: u64 = 10;
 
+/// The bytes of every body that are kept for an HTTP/2 member that may declare the request unprocessed.
+const HTTP2_REPLAY_BYTES: u32 = 64 << 10;
+
 /// The parameters for sending one request to a pool.
 #[derive(Debug)]
 pub struct Attempts<'a> {
@@ -55,6 +58,8 @@ pub struct Attempts<'a> {
     pub retries: u8,
     /// Raises the size limit of the response head.
     pub head_bytes: Option<u32>,
+    /// How long a connection may be idle and still be reused.
+    pub keep_alive_ms: u64,
     /// The progress of the request body, if there is one.
     pub progress: Option<&'a Progress>,
     /// `None` for a request of the proxy itself.
@@ -107,7 +112,9 @@ enum Decision {
     Stop,
     /// Only on a member that has not been tried, unless `sameMember` is set.
     RetryOtherMember,
-    /// The request was never sent or is idempotent, so even the same member is safe.
+    /// The same, after the connection was lost, as when a pod dies.
+    RetryLostRequest,
+    /// The request was not processed or is idempotent, so even the same member is safe.
     RetryAnyMember,
     /// The member closed an idle connection as it was reused, and may be healthy (RFC 9112 section 9.3.1).
     RetryStaleConnection,
@@ -124,6 +131,11 @@ enum ConnectionChoice {
 impl Decision {
     fn only_if(self, allowed: bool) -> Decision {
         if allowed { self } else { Decision::Stop }
+    }
+
+    /// Returns whether the member may have worked on the request, so that a retry adds load.
+    fn adds_load(self) -> bool {
+        matches!(self, Decision::RetryOtherMember | Decision::RetryLostRequest)
     }
 }
 
@@ -169,9 +181,10 @@ impl Attempts<'_> {
     ) -> Result<UpstreamResponse, SendError> {
         self.pool.adapt_to_protocol(request)?;
         self.pool.targets.resolved().await;
-        if self.retry.replay_bytes > 0 && self.may_resend(request) {
-            request.body_mut().keep_for_replay(&self.pool.account, self.retry.replay_bytes as usize);
+        if let bytes @ 1.. = self.replay_bytes(request) {
+            request.body_mut().keep_for_replay(&self.pool.account, bytes as usize);
         }
+
         let began_ms = clock::now_ms();
         let until_ms = (self.retry.within_ms > 0).then(|| began_ms + self.retry.within_ms);
         let is_idempotent = request.method().is_idempotent();
@@ -203,12 +216,19 @@ impl Attempts<'_> {
             if decision == Decision::Stop || self.is_timed_out(until_ms) {
                 return result;
             }
-            // A stale connection must not break affinity: reconnect to the same member.
-            fresh = decision == Decision::RetryStaleConnection && matches!(self.strategy, Strategy::Key(_));
-            if !fresh {
+
+            if decision == Decision::RetryStaleConnection {
+                // This uses up no try, and so later attempts take new connections. With `sameMember`, the route promises
+                // a number of attempts (`HTTPRouteRetry.attempts`), and the member may have seen this one.
+                if !fresh && !self.retry.same_member {
+                    left = left.saturating_add(1);
+                }
+                fresh = true;
+            } else {
                 tried.push(address);
             }
-            if decision == Decision::RetryOtherMember && !self.retry.same_member {
+
+            if decision.adds_load() && !self.retry.same_member {
                 match self.pool.active_fallback() {
                     // Never resend to a member that has received the request, even if all others fail.
                     None => left = left.min(self.untried_members(&tried)),
@@ -221,13 +241,30 @@ impl Attempts<'_> {
                 return result;
             }
             // Failed connects and stale connections are exempt, so that a scale-down loses no request.
-            if decision == Decision::RetryOtherMember && !self.pool.targets.retry_budget.try_retry(clock::now_ms()) {
+            if decision.adds_load() && !self.take_from_budget(decision) {
                 observer.on_retry_refused();
                 return result;
             }
             left -= 1;
             last_decision = Some(decision);
         }
+    }
+
+    /// Returns how many bytes of a streamed body are kept for another attempt.
+    fn replay_bytes(&self, request: &Request<RequestBody>) -> u32 {
+        let for_retries = if self.may_resend(request) { self.retry.replay_bytes } else { 0 };
+        if self.pool.protocol == UpstreamProtocol::H2 { for_retries.max(HTTP2_REPLAY_BYTES) } else { for_retries }
+    }
+
+    /// Counts a retry if the retry budget allows it.
+    fn take_from_budget(&self, decision: Decision) -> bool {
+        let targets = &self.pool.targets;
+        // After a timeout or an error response, waiting requests are a sign of overload instead.
+        let mut waiting = 0;
+        if decision == Decision::RetryLostRequest {
+            waiting = targets.load().iter().map(|member| member.load()).sum();
+        }
+        targets.retry_budget.try_retry(clock::now_ms(), waiting as u32)
     }
 
     /// Encodes an HTTP/1 request without a body once for all attempts, and removes its headers, unless an attempt has to
@@ -287,7 +324,7 @@ impl Attempts<'_> {
         observer: &mut impl AttemptObserver,
     ) -> (Result<UpstreamResponse, SendError>, Decision) {
         let key = self.pool.connection_key(self.head_bytes);
-        let limits = self.pool.reuse_limits();
+        let stale_limits = self.pool.stale_reuse_limits();
         let deadline = self.timeouts.attempt_deadline(self.deadline);
         let upgrade = request.headers().contains_key(UPGRADE);
         let pending = PendingAttempt::begin(self.pool, load.member(), self.progress);
@@ -296,6 +333,7 @@ impl Attempts<'_> {
         let idle = match connection {
             ConnectionChoice::Pinned(sender) => Some(*sender),
             ConnectionChoice::IdleOrNew if !upgrade && header.is_none() => {
+                let limits = stale_limits.unwrap_or(ReuseLimits::idle_for(self.keep_alive_ms));
                 load.member().connections().reuse(key, limits).await
             }
             ConnectionChoice::IdleOrNew | ConnectionChoice::New => None,
@@ -314,14 +352,16 @@ impl Attempts<'_> {
                 }
             }
         };
+        sender.idle_ms = self.keep_alive_ms;
         let member = load.member();
-        if (!reused || limits != ReuseLimits::DEFAULT) && self.pool.is_cluster_ip(member) {
+        if (!reused || stale_limits.is_some()) && self.pool.is_cluster_ip(member) {
             observer.on_fallback(member.address);
         }
         let pending = pending.connected_to(load.member());
         let idempotent = request.method().is_idempotent();
-        let copy = if self.may_resend(request) { request.body().try_clone() } else { None };
-        let replayable = copy.is_some();
+        let may_resend = self.may_resend(request);
+        let copy = if may_resend || key.http2 { request.body().try_clone() } else { None };
+        let replayable = may_resend && copy.is_some();
         // Buffering or an earlier attempt has already taken the body to its last stage.
         if !request.body().is_end_stream()
             && let Some(progress) = self.progress
@@ -357,18 +397,19 @@ impl Attempts<'_> {
                 let lease = Lease { load, key, sender, sharing };
                 return (Ok(UpstreamResponse { response, lease, deadline }), decision);
             }
-            Ok(Err(SendFailure { error, is_unsent: false, is_unreachable: true, .. })) => {
+            Ok(Err(SendFailure { error, is_unprocessed: false, is_unreachable: true, .. })) => {
                 // A firewall may have forgotten a reused connection, in which case the member is healthy.
-                let decision = if reused && idempotent { Decision::RetryAnyMember } else { Decision::RetryOtherMember };
+                let decision = if reused && idempotent { Decision::RetryAnyMember } else { Decision::RetryLostRequest };
                 let error = SendError::timed_out(format!("{}: {error}", member.address));
                 (error, decision.only_if(replayable && (self.retry.on_error || self.retry.on_timeout)))
             }
-            Ok(Err(SendFailure { error, is_unsent, is_malformed, .. })) => {
-                let decision = match is_unsent {
+            Ok(Err(SendFailure { error, is_unprocessed, is_malformed, .. })) => {
+                let decision = match is_unprocessed {
                     true if reused => Decision::RetryStaleConnection,
                     true => Decision::RetryAnyMember.only_if(self.retry.on_error),
-                    false if reused && replayable && idempotent && !is_malformed => Decision::RetryStaleConnection,
-                    false => Decision::RetryOtherMember.only_if(replayable && self.retry.on_error),
+                    false if is_malformed => Decision::RetryOtherMember.only_if(replayable && self.retry.on_error),
+                    false if reused && replayable && idempotent => Decision::RetryStaleConnection,
+                    false => Decision::RetryLostRequest.only_if(replayable && self.retry.on_error),
                 };
                 (self.send_failed(error, member.address), decision)
             }

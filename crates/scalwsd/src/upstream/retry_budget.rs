@@ -24,10 +24,10 @@ impl RetryBudget {
         self.successes.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a retry if the budget allows it.
-    pub(super) fn try_retry(&self, now_ms: u64) -> bool {
+    /// Counts a retry if the budget allows it. `waiting` requests count as successes, because long polls have few.
+    pub(super) fn try_retry(&self, now_ms: u64, waiting: u32) -> bool {
         self.decay(now_ms);
-        let allowed = FLOOR + self.successes.load(Ordering::Relaxed) / SUCCESSES_PER_RETRY;
+        let allowed = FLOOR + self.successes.load(Ordering::Relaxed).saturating_add(waiting) / SUCCESSES_PER_RETRY;
         let add_one = |retries| (retries < allowed).then_some(retries + 1);
         self.retries.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add_one).is_ok()
     }
@@ -53,7 +53,7 @@ mod tests {
 
     /// Returns the retries of `requests` failing requests that each want two.
     fn retries(budget: &RetryBudget, requests: u32, now_ms: u64) -> u32 {
-        (0..2 * requests).map(|_| u32::from(budget.try_retry(now_ms))).sum()
+        (0..2 * requests).map(|_| u32::from(budget.try_retry(now_ms, 0))).sum()
     }
 
     #[test]
@@ -67,7 +67,7 @@ mod tests {
     fn every_request_is_retried_while_one_of_two_members_fails() {
         let budget = RetryBudget::default();
         for now_ms in 0..100_000 {
-            assert!(now_ms % 2 == 0 || budget.try_retry(now_ms), "{now_ms}");
+            assert!(now_ms % 2 == 0 || budget.try_retry(now_ms, 0), "{now_ms}");
             budget.record_success(now_ms);
         }
     }
@@ -83,7 +83,7 @@ mod tests {
         for (idle_ms, expected) in [(0, 5_010), (HALF_LIFE_MS, 2_510), (1_000 * HALF_LIFE_MS, FLOOR)] {
             let budget = RetryBudget::default();
             (0..10_000).for_each(|_| budget.record_success(0));
-            assert_eq!((0..).take_while(|_| budget.try_retry(idle_ms)).count(), expected as usize);
+            assert_eq!((0..).take_while(|_| budget.try_retry(idle_ms, 0)).count(), expected as usize);
         }
     }
 }

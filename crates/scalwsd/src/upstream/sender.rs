@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{FutureExt, poll_immediate};
+use h2::Reason;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Body;
@@ -19,7 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::budget::{self, Charge, ConnectionMemory};
 use crate::clock;
 use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
-use crate::protocol::http1::head::{ResponseHead, parse_response};
+use crate::protocol::http1::head::{ResponseHead, keep_alive_timeout, parse_response};
 use crate::protocol::http1::{Connection, Framing, WriteError, encode};
 use crate::protocol::http2::{CONNECTION_WINDOW, SEND_BUFFER, STREAM_WINDOW, send_body};
 use crate::protocol::http2_flood::{Allowance, FloodDetector, MemberInput, PartialHead};
@@ -27,6 +28,9 @@ use crate::protocol::socket::Socket;
 
 /// How long to wait for a connection to finish its previous request. A member may respond without reading the body.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long before a member's announced idle timeout its connection is no longer used, so that a request does not cross
+/// the close.
+const EXPIRY_MARGIN_MS: u64 = 1_000;
 /// The buffer capacity for a typical request head.
 const HEAD_CAPACITY: usize = 1024;
 
@@ -46,6 +50,10 @@ pub(super) struct Sender {
     /// The task that sends the rest of the last request body, and returns whether the connection is still usable.
     upload: Option<AbortOnDropHandle<bool>>,
     pub(super) opened_ms: u64,
+    /// The idle timeout that applied to the last request.
+    pub(super) idle_ms: u64,
+    /// When the member may be about to close the connection, according to its last response.
+    pub(super) expires_ms: u64,
     /// For the response timeouts of all requests on the connection.
     pub(super) timer: Option<Pin<Box<Sleep>>>,
     pub(super) charge: Charge,
@@ -72,8 +80,8 @@ enum Protocol {
 /// A request that got no response.
 pub(super) struct SendFailure {
     pub(super) error: BodyError,
-    /// Whether nothing of the request was sent or consumed.
-    pub(super) is_unsent: bool,
+    /// Whether the request was not sent, or the member declared it unprocessed (RFC 9113 section 8.7).
+    pub(super) is_unprocessed: bool,
     /// Whether the member sent something that is not a valid response.
     pub(super) is_malformed: bool,
     /// Whether TCP gave up because the member's node stopped responding.
@@ -82,7 +90,7 @@ pub(super) struct SendFailure {
 
 impl SendFailure {
     fn new(error: BodyError, is_malformed: bool) -> SendFailure {
-        SendFailure { error, is_unsent: false, is_malformed, is_unreachable: false }
+        SendFailure { error, is_unprocessed: false, is_malformed, is_unreachable: false }
     }
 }
 
@@ -101,7 +109,10 @@ impl From<h2::Error> for SendFailure {
     fn from(error: h2::Error) -> SendFailure {
         let is_malformed = error.is_library();
         let is_unreachable = error.get_io().is_some_and(is_unreachable);
-        SendFailure { is_unreachable, ..SendFailure::new(BodyError::http(error), is_malformed) }
+        // h2 passes a GOAWAY only to the streams above its last stream identifier.
+        let is_unprocessed =
+            error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM));
+        SendFailure { is_unreachable, is_unprocessed, ..SendFailure::new(BodyError::http(error), is_malformed) }
     }
 }
 
@@ -168,6 +179,7 @@ impl Sender {
         let ResponseHead { response, framing, keep_alive: is_persistent } = head.await?;
         // A member that responds early may not read the rest of the body, and parse it as the next request instead.
         *keep_alive = is_persistent && is_written && upload.is_none();
+        self.expires_ms = keep_alive_timeout(response.headers()).map_or(u64::MAX, expiry_ms);
         let body = ReceivedBody::http1(connection.body(framing, false));
         // The response has come early, and the upload continues beside its body.
         self.upload = upload.map(|upload| spawn(upload.map(|result| matches!(result, Ok(true)))));
@@ -200,6 +212,12 @@ impl Sender {
     }
 }
 
+/// Counts from the response head, because the member's timer starts when it has written the body, not when that is read.
+fn expiry_ms(timeout_seconds: u64) -> u64 {
+    let timeout_ms = timeout_seconds.saturating_mul(1_000);
+    clock::now_ms().saturating_add(timeout_ms - EXPIRY_MARGIN_MS.min(timeout_ms / 2))
+}
+
 pub(super) fn encode_head(request: &Request<RequestBody>, framing: Framing) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEAD_CAPACITY);
     encode::request(&mut out, request, framing);
@@ -218,7 +236,7 @@ async fn send_http2(
     request: &mut Request<RequestBody>,
     copy: Option<RequestBody>,
 ) -> Sent {
-    poll_fn(|cx| sender.poll_ready(cx)).await.map_err(|error| SendFailure { is_unsent: true, ..error.into() })?;
+    poll_fn(|cx| sender.poll_ready(cx)).await.map_err(|error| SendFailure { is_unprocessed: true, ..error.into() })?;
     let mut head = Request::new(());
     *head.method_mut() = request.method().clone();
     *head.uri_mut() = request.uri().clone();
@@ -253,7 +271,8 @@ pub(super) async fn handshake(socket: impl Socket, key: ConnectionKey, charge: C
     } else {
         Protocol::Http1 { connection: Connection::new(socket), head_bytes: key.head_bytes, keep_alive: true }
     };
-    Ok(Sender { protocol, upload: None, opened_ms: clock::now_ms(), timer: None, charge, memory })
+    let opened_ms = clock::now_ms();
+    Ok(Sender { protocol, upload: None, opened_ms, idle_ms: 0, expires_ms: u64::MAX, timer: None, charge, memory })
 }
 
 async fn handshake_http2(socket: impl Socket, head_bytes: u32, charge: &Charge) -> Result<Protocol, BodyError> {

@@ -80,7 +80,7 @@ impl Pool {
         load.member().record_success();
         enable_keepalive(&stream, STREAM_KEEPALIVE)
             .map_err(|error| ConnectError::Refused { address, why: error.to_string() })?;
-        let stream = MemberStream::new(MeteredStream::new(stream, charge), load.member().connections().removal());
+        let stream = MemberStream::new(MeteredStream::to_member(stream, charge), load.member().connections().removal());
         let tls = if with_tls { self.tls.as_deref() } else { None };
         Ok(match tls {
             None => Connection::new(stream),

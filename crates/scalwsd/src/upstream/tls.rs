@@ -25,7 +25,7 @@ use x509_parser::extensions::GeneralName;
 
 use super::member::ConnectError;
 use super::member_stream::MemberStream;
-use crate::budget::{self, BackendId, Cost, TlsRole};
+use crate::budget::{self, BackendId, TlsRole};
 use crate::protocol::headers::subrequest::TlsMark;
 use crate::protocol::socket::Socket;
 use crate::resource::{Fault, Keys};
@@ -112,7 +112,7 @@ impl MemberTls {
         ms: u64,
     ) -> Result<TlsStream<MemberStream>, ConnectError> {
         let limit = if ms == 0 { Duration::MAX } else { Duration::from_millis(ms) };
-        let _memory = stream.tcp().memory().reserve(Cost::HANDSHAKE_BYTES as usize);
+        stream.tcp().begin_handshake();
         let handshake = TlsConnector::from(Arc::clone(&self.config)).connect(self.name.clone(), stream);
         let handshake = if self.has_rsa_key {
             Either::Left(Box::pin(budget::offload_rsa(TlsRole::Client(pool), handshake)))
@@ -121,7 +121,7 @@ impl MemberTls {
         };
         let result =
             tokio::time::timeout(limit, handshake).await.map_err(|_| ConnectError::TimedOut { address, ms })?;
-        result.map_err(|error| ConnectError::Tls {
+        result.inspect(|stream| stream.tcp().end_handshake()).map_err(|error| ConnectError::Tls {
             address,
             name: self.name.to_str().into_owned(),
             why: reason(&error),

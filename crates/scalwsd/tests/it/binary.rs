@@ -340,6 +340,49 @@ fn a_stopped_worker_is_unready_and_then_replaced_without_closing_its_sockets() {
 }
 
 #[test]
+fn a_terminating_proxy_fails_health_checks_but_serves_for_its_delay_even_after_a_crash() {
+    let (dir, port, probe_port) = (tempfile::tempdir().unwrap(), free_port(), free_port());
+    volume(dir.path(), port, &[("a.example", RESPOND)]);
+    let status_of = |port, path| get(port, "127.0.0.1", path)?.get(9..12)?.parse::<u16>().ok();
+    let checks = || [(port, "/healthz"), (probe_port, "/readyz"), (probe_port, "/servingz"), (probe_port, "/healthz")];
+    let checks = || checks().map(|(port, path)| status_of(port, path).unwrap_or(0));
+
+    // The second process finds the volume as the first, which is killed, has left it.
+    for _ in 0..2 {
+        let (volume, probe_port) = (dir.path().to_str().unwrap(), probe_port.to_string());
+        let process = Process::start(&["run", "--volume", volume, "--probe-port", &probe_port, "--drain-delay", "1h"]);
+        until(|| (checks() == [200; 4]).then_some(()));
+        process.signal(Signal::TERM);
+        until(|| (checks() == [503, 503, 200, 200]).then_some(()));
+
+        rustix::process::kill_process(children(process.0.id())[0], Signal::KILL).unwrap();
+        until(|| status(port, "a.example").filter(|status| *status == 204));
+        assert_eq!(checks()[..2], [503, 503]);
+        drop(process);
+        until(|| TcpStream::connect(("127.0.0.1", port)).err());
+    }
+}
+
+#[test]
+fn a_draining_proxy_refuses_new_connections_while_it_waits_for_old_ones() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    volume(dir.path(), port, &[("a.example", RESPOND)]);
+    let mut process = Process::start(&["run", "--volume", dir.path().to_str().unwrap(), "--drain-timeout", "1h"]);
+    until(|| status(port, "a.example"));
+    // An HTTP/2 connection stays open until its client acknowledges the GOAWAY.
+    let mut open = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    open.write_all(&crate::overload::preface(0)).unwrap();
+    open.read_exact(&mut [0; 9]).unwrap();
+
+    process.signal(Signal::TERM);
+    let is_refused = |error: &std::io::Error| error.kind() == std::io::ErrorKind::ConnectionRefused;
+    until(|| TcpStream::connect(("127.0.0.1", port)).err().filter(is_refused));
+    assert!(process.0.try_wait().unwrap().is_none());
+    drop(open);
+    assert!(process.ended().success());
+}
+
+#[test]
 fn a_pause_of_the_whole_machine_does_not_restart_the_worker() {
     let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
     volume(dir.path(), port, &[("a.example", RESPOND)]);

@@ -223,9 +223,9 @@ async fn unfinished_uploads_use_up_only_the_buffer_share_of_their_namespace() {
             "x".repeat(0x5000)
         )
     };
-    // Each file is charged as 256 KiB, and one namespace gets 3/8 of the budget.
+    // Each file is charged as 256 KiB, and one namespace gets 9/16 of the budget.
     let mut unfinished = Vec::new();
-    for _ in 0..97 {
+    for _ in 0..145 {
         unfinished.push(connect(fixture.http).await);
         unfinished.last_mut().unwrap().write_all(start("a.example").as_bytes()).await.unwrap();
     }

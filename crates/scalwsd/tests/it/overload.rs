@@ -13,44 +13,44 @@ use crate::backend::{Backend, read_head, responding, scripted};
 use crate::client::{H2, connect, connect_from, get, read_reply, send, until, within};
 use crate::fixture::{Fixture, act, fragment, host, pool, pool_name, pool_named};
 
-const MIB: u64 = 1 << 20;
-const MEMORY: &str = "budget_used{resource=\"memory_bytes\"}";
+pub(crate) const MIB: u64 = 1 << 20;
+pub(crate) const MEMORY: &str = "budget_used{resource=\"memory_bytes\"}";
 const DESCRIPTORS: &str = "budget_used{resource=\"descriptors\"}";
 
 // RFC 9113 section 6.
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const SETTINGS: u8 = 4;
-const PING: u8 = 6;
+pub(crate) const DATA: u8 = 0;
+pub(crate) const HEADERS: u8 = 1;
+pub(crate) const SETTINGS: u8 = 4;
+pub(crate) const PING: u8 = 6;
 const ACK: u8 = 1;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
+pub(crate) const END_STREAM: u8 = 1;
+pub(crate) const END_HEADERS: u8 = 4;
 
 fn refusals(fixture: &Fixture, reason: &str) -> u64 {
     fixture.metric(&format!("overload_refusals_total{{reason=\"{reason}\"}}"))
 }
 
-fn evictions(fixture: &Fixture) -> u64 {
+pub(crate) fn evictions(fixture: &Fixture) -> u64 {
     ["idle", "memory", "descriptors"].map(|reason| refusals(fixture, reason)).iter().sum()
 }
 
-fn request(host: &str, path: &str) -> String {
+pub(crate) fn request(host: &str, path: &str) -> String {
     format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n")
 }
 
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
 /// Returns the start of an HTTP/2 connection whose streams have this window.
-fn preface(window: u32) -> Vec<u8> {
+pub(crate) fn preface(window: u32) -> Vec<u8> {
     let settings = frame(SETTINGS, 0, 0, &[&[0, 4][..], &window.to_be_bytes()].concat());
     [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &settings].concat()
 }
 
 /// Returns the field block of a GET, with this many further fields.
-fn field_block(host: &str, path: &str, fields: usize) -> Vec<u8> {
+pub(crate) fn field_block(host: &str, path: &str, fields: usize) -> Vec<u8> {
     let literal = |index: u8, value: &str| [&[index, value.len() as u8], value.as_bytes()].concat();
     let mut block = [vec![0x82, 0x86], literal(4, path), literal(1, host)].concat();
     for number in 0..fields {
@@ -61,14 +61,14 @@ fn field_block(host: &str, path: &str, fields: usize) -> Vec<u8> {
 }
 
 /// Returns the type of the next frame.
-async fn read_frame(stream: &mut TcpStream) -> u8 {
+pub(crate) async fn read_frame(stream: &mut TcpStream) -> u8 {
     let mut header = [0; 9];
     within(stream.read_exact(&mut header)).await.unwrap();
     within(stream.read_exact(&mut vec![0; u16::from_be_bytes([header[1], header[2]]).into()])).await.unwrap();
     header[3]
 }
 
-async fn until_closed(stream: &mut TcpStream) {
+pub(crate) async fn until_closed(stream: &mut TcpStream) {
     let _reset = within(tokio::io::copy(stream, &mut tokio::io::sink())).await;
 }
 
@@ -319,7 +319,7 @@ async fn memory_that_a_client_fills_is_taken_back_from_that_client() {
 }
 
 /// Returns the bytes in the kernel's queues of the proxy's connections from its `listener` and to a `backend`.
-fn queued_bytes(listener: u16, backend: &str) -> u64 {
+pub(crate) fn queued_bytes(listener: u16, backend: &str) -> u64 {
     let backend: std::net::SocketAddr = backend.parse().unwrap();
     let tables = ["tcp", "tcp6"].map(|name| std::fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default());
     let has_port = |address: &str, port: u16| address.ends_with(&format!(":{port:04X}"));
@@ -335,7 +335,7 @@ fn queued_bytes(listener: u16, backend: &str) -> u64 {
 
 /// Reads fast, which makes the kernel enlarge the buffers on the way, and then stops. The other end writes until it
 /// is blocked.
-async fn stall(receiver: &mut TcpStream, sender: &mut TcpStream) {
+pub(crate) async fn stall(receiver: &mut TcpStream, sender: &mut TcpStream) {
     let data = vec![b'x'; MIB as usize];
     let (mut first, mut sink) = (receiver.take(16 * MIB), tokio::io::sink());
     tokio::select! {
@@ -628,4 +628,15 @@ async fn a_client_or_namespace_that_holds_encoders_leaves_compression_to_others(
         assert_eq!(refusals(&fixture, "compression"), compressed.iter().filter(|is| !**is).count() as u64);
         assert_eq!(evictions(&fixture), 0);
     }
+}
+
+#[tokio::test]
+async fn a_tls_handshake_is_charged_for_what_its_client_has_sent() {
+    let fixture = Fixture::new().await;
+    // The first records of a ClientHello of 65,000 bytes.
+    let message = [&[1, 0, 0xfd, 0xe8][..], &[0; 47_996]].concat();
+    let records = message.chunks(16_000).flat_map(|part| [&[0x16, 3, 1, 0x3e, 0x80][..], part].concat());
+    let mut client = connect(fixture.https).await;
+    client.write_all(&records.collect::<Vec<_>>()).await.unwrap();
+    until(|| fixture.metric(MEMORY) >= 128 << 10).await;
 }

@@ -141,3 +141,30 @@ async fn responses_that_a_backend_leaves_incomplete_displace_no_other_request() 
         assert_eq!(read_reply(&mut light).await.status, 200, "authentication: {is_auth}");
     }
 }
+
+#[tokio::test]
+async fn a_burst_of_requests_with_large_expansions_stays_near_the_limit() {
+    let mut fixture = Fixture::with_limits(64 << 20, 2_000).await;
+    let computed = |forward: &mut ForwardAction| {
+        forward.options.computed_headers = vec![("x-a".to_owned(), repeated_target(60))];
+    };
+    fixture.serve("a.example", &[&stalling("").await], computed).await;
+    let mut clients = Vec::new();
+    for _ in 0..300 {
+        clients.push(connect(fixture.http).await);
+    }
+    until(|| fixture.metric("connections_total") == 300).await;
+    let before = process::usage::resident_bytes().unwrap();
+
+    // The proxy runs on this thread, so it finds all requests at once.
+    let request = format!("GET /{} HTTP/1.1\r\nHost: a.example\r\n\r\n", "a".repeat(8_000));
+    for client in &clients {
+        client.try_write(request.as_bytes()).unwrap();
+    }
+    until(|| fixture.metric("overload_refusals_total{reason=\"memory\"}") > 0).await;
+
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let peak_kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")).unwrap();
+    let grown = peak_kib.parse::<i64>().unwrap() * 1024 - before;
+    assert!(grown < 64 << 20, "{grown}");
+}

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 
 use crate::backend::{read_head, scripted};
-use crate::client::{until, within};
+use crate::client::{raw, until, within};
 use crate::fixture::Fixture;
 use crate::listener_options::{fetch, to_echo};
 
@@ -157,4 +157,23 @@ async fn a_hung_collector_delays_no_request_and_spans_beyond_the_queue_are_dropp
         assert_eq!(fetch(&fixture, "/joins", "").await.status, 200);
     }
     until(|| fixture.worker.proxy.metrics().spans_dropped.get() == 7).await;
+}
+
+#[tokio::test]
+async fn a_head_that_cannot_be_parsed_is_logged_with_what_is_known_of_it() {
+    let (fixture, mut log) = Log::fixture().await;
+    let large = "a".repeat(70_000);
+    for (request, expected) in [
+        (
+            format!("PUT /a?b HTTP/1.1\r\nhost: a.example\r\nCookie: {large}\r\n\r\n"),
+            json!([431, "PUT", "/a?b", "a.example"]),
+        ),
+        (format!("GET /{large} HTTP/1.1\r\n\r\n"), json!([431, "GET", format!("/{}", &large[..1_019]), ""])),
+        ("\x16\x03\x01".to_owned(), json!([400, "-", "-", ""])),
+    ] {
+        raw(fixture.http, request.as_bytes()).await;
+        let line = log.next_json().await;
+        assert_eq!(json!([line["status"], line["method"], line["target"], line["host"]]), expected);
+        assert!(line["why"].is_string(), "{line}");
+    }
 }

@@ -7,6 +7,7 @@ mod replay;
 mod request;
 mod response;
 
+pub(crate) use buffer::FREE_BYTES;
 pub use quotas::{Account, Buffers};
 pub use received::ReceivedBody;
 pub use request::{Progress, RequestBody, Stage, UnreadBody};

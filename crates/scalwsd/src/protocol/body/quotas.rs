@@ -24,7 +24,7 @@ impl Buffers {
     /// Allows the memory that `budget` sets aside, and `disk_bytes` of files in `directory`.
     pub fn new(budget: Arc<Budget>, directory: PathBuf, disk_bytes: u64) -> Arc<Buffers> {
         let [requests, responses, mirrors] = [budget.limits().buffer_bytes; 3].map(Quota::new);
-        Arc::new(Buffers { budget, directory, request_files: Quota::new(disk_bytes), requests, responses, mirrors })
+        Arc::new(Buffers { budget, directory, request_files: Quota::lending(disk_bytes), requests, responses, mirrors })
     }
 
     /// Returns quotas that allow no buffering, with a budget whose metrics are not exported.

@@ -5,7 +5,9 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -15,12 +17,17 @@ use http::header::CONTENT_LENGTH;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
+use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{BodyError, Polled};
 use crate::budget::{self, Charge, Reservation};
 use crate::protocol::headers::account_for_trailers;
 use crate::protocol::http1::IncomingBody;
+use crate::protocol::http2::STREAM_WINDOW;
+
+/// How often the window of a large body is checked while no data arrives.
+const WINDOW_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A body from a peer. It ends with an error if the peer does not complete it.
 #[derive(Debug, Default)]
@@ -63,6 +70,10 @@ struct Inbox {
     is_closed: bool,
     reader: Option<Waker>,
     reservation: Option<Reservation>,
+    /// The bytes received so far.
+    total: usize,
+    /// See [`ReceivedBody::count_large_in`].
+    large_bytes: Option<Arc<AtomicUsize>>,
 }
 
 impl ReceivedBody {
@@ -106,6 +117,13 @@ impl ReceivedBody {
         }
     }
 
+    /// Adds the data of an HTTP/2 body to `counter` as it arrives, once it has filled an ordinary window.
+    pub(crate) fn count_large_in(&self, counter: &Arc<AtomicUsize>) {
+        if let Kind::Http2(body) = &self.0 {
+            body.inbox.lock().large_bytes = Some(Arc::clone(counter));
+        }
+    }
+
     /// Counts the data that has arrived for `charge`, until it is passed on. An HTTP/1 body is not read ahead.
     pub(crate) fn charge_to(&self, charge: &Charge) {
         if let Kind::Http2(body) = &self.0 {
@@ -117,6 +135,20 @@ impl ReceivedBody {
 }
 
 impl Inbox {
+    fn is_large(&self) -> bool {
+        self.total >= STREAM_WINDOW as usize
+    }
+
+    fn push(&mut self, data: &[u8]) {
+        self.data.extend_from_slice(data);
+        self.total = self.total.saturating_add(data.len());
+        if self.is_large()
+            && let Some(counter) = &self.large_bytes
+        {
+            counter.fetch_add(data.len(), Ordering::Relaxed);
+        }
+    }
+
     fn update_reservation(&mut self) {
         let Some(reservation) = &mut self.reservation else { return };
         if let Some(Ok(trailers)) = &mut self.last {
@@ -129,19 +161,31 @@ impl Inbox {
 async fn receive(mut stream: RecvStream, inbox: Arc<Mutex<Inbox>>) {
     let deliver = |data: &[u8], last, is_closed| {
         let mut inbox = inbox.lock();
-        inbox.data.extend_from_slice(data);
+        inbox.push(data);
         inbox.last = last;
         inbox.is_closed = is_closed;
         inbox.update_reservation();
         inbox.reader.take().into_iter().for_each(Waker::wake);
     };
     loop {
-        match stream.data().await {
+        let is_large = inbox.lock().is_large();
+        let data = if is_large { Box::pin(next_of_large_body(&mut stream)).await } else { stream.data().await };
+        match data {
             Some(Ok(data)) if stream.is_end_stream() => return deliver(&data, None, true),
             Some(Ok(data)) => deliver(&data, None, false),
             Some(Err(error)) => return deliver(&[], Some(Err(error)), true),
             None => return deliver(&[], stream.trailers().await.transpose(), true),
         }
+    }
+}
+
+/// When its window shrinks, a stream can be left with none, and h2 sends WINDOW_UPDATE only after a release.
+async fn next_of_large_body(stream: &mut RecvStream) -> Option<Result<Bytes, h2::Error>> {
+    loop {
+        if let Ok(data) = timeout(WINDOW_CHECK_INTERVAL, stream.data()).await {
+            return data;
+        }
+        let _closed = stream.flow_control().release_capacity(0);
     }
 }
 

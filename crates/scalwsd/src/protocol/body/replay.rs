@@ -72,6 +72,10 @@ impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> Replay<B> {
             self.has_read_trailers = true;
             return Poll::Ready(Some(Ok(Frame::trailers(trailers.clone()))));
         }
+        // Without the request's own reader there is no further attempt, and a stream may last for hours.
+        if Arc::strong_count(&self.shared) == 1 {
+            shared.kept = None;
+        }
         shared.waiting = Some(cx.waker().clone());
         let frame = ready!(Pin::new(&mut shared.source).poll_frame(cx));
         match &frame {

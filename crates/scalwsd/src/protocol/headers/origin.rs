@@ -35,6 +35,8 @@ pub struct ForwardingOptions {
     pub public_port: Option<u16>,
     /// Whether headers with `_` in their names are forwarded.
     pub underscores: bool,
+    /// The idle timeout of connections to members, unless it is the default.
+    pub backend_idle_ms: Option<u64>,
     /// Changes to every request that is forwarded.
     pub request_headers: HeaderEdits,
 }

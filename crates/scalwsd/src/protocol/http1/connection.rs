@@ -23,8 +23,9 @@ use tokio::task::coop::{self, unconstrained};
 use tokio_util::io::poll_read_buf;
 
 use super::decode::Decoder;
+use super::input_memory::InputMemory;
 use super::{Framing, encode, head};
-use crate::budget::{ConnectionMemory, poll_turn};
+use crate::budget::{Charge, ConnectionMemory, poll_turn};
 use crate::protocol::headers::account_for_trailers;
 use crate::protocol::socket::Socket;
 
@@ -52,6 +53,7 @@ struct Shared {
     socket: Option<Box<dyn Socket>>,
     /// Bytes that were read and not yet parsed.
     input: Bytes,
+    input_memory: InputMemory,
     /// How much of `input` is known not to end a head.
     examined: usize,
     body: BodyState,
@@ -106,6 +108,7 @@ impl Shared {
                 input.extend_from_slice(scratch);
                 self.input = input.freeze();
             }
+            self.input_memory.on_read(self.input.len());
             Poll::Ready(Ok(length))
         })
     }
@@ -129,6 +132,7 @@ impl Connection {
         Connection(Arc::new(Mutex::new(Shared {
             socket: Some(Box::new(socket)),
             input: Bytes::new(),
+            input_memory: InputMemory::default(),
             examined: 0,
             body: BodyState::Complete,
             interim: None,
@@ -143,7 +147,19 @@ impl Connection {
         self
     }
 
-    fn memory(&self) -> Option<ConnectionMemory> {
+    /// Returns the connection with its read buffers counting for `charge`.
+    pub(crate) fn with_input_charge(self, charge: &Charge) -> Connection {
+        self.0.lock().input_memory = InputMemory::new(charge);
+        self
+    }
+
+    /// Returns the bytes that were read and not parsed.
+    pub(crate) fn input(&self) -> Bytes {
+        self.0.lock().input.clone()
+    }
+
+    /// Returns `None` after [`Connection::close`].
+    pub(crate) fn memory(&self) -> Option<ConnectionMemory> {
         Some(self.0.lock().socket.as_ref()?.tcp().memory())
     }
 
@@ -172,9 +188,13 @@ impl Connection {
                 if std::mem::take(&mut shared.examined) >= READ_BYTES {
                     shared.input = Bytes::copy_from_slice(&shared.input);
                 }
+                shared.input_memory.on_head();
                 return Poll::Ready(Ok(parsed));
             }
             shared.examined = shared.input.len();
+            if shared.input.is_empty() {
+                shared.input_memory.on_idle();
+            }
             // Empty lines and interim responses can be endless. Other tasks and the caller's timer must still run.
             if read >= READ_BYTES {
                 cx.waker().wake_by_ref();
@@ -260,6 +280,7 @@ impl Connection {
         shared.socket = None;
         // Nothing is charged for it any more, and another handle may wait long for its turn.
         shared.input = Bytes::new();
+        shared.input_memory.on_idle();
         shared.reader.take().into_iter().for_each(Waker::wake);
     }
 
@@ -353,7 +374,11 @@ impl AsyncRead for Connection {
         let mut shared = self.0.lock();
         match shared.input.len().min(buffer.remaining()) {
             _ if shared.body == BodyState::Reading => Poll::Ready(Err(io::Error::other("a body is being read"))),
-            0 => shared.socket()?.poll_read(cx, buffer),
+            0 => {
+                // An empty slice still keeps its allocation.
+                shared.input = Bytes::new();
+                shared.socket()?.poll_read(cx, buffer)
+            }
             length => {
                 buffer.put_slice(&shared.input.split_to(length));
                 Poll::Ready(Ok(()))
@@ -439,6 +464,7 @@ impl IncomingBody {
                 return Poll::Ready(Ok(frame));
             }
             ready!(poll_turn(cx));
+            shared.input_memory.on_consumed(shared.input.len());
             match shared.poll_fill(cx)? {
                 Poll::Ready(0) => self.decoder.close().map_err(io::Error::other)?,
                 Poll::Ready(_) => {}

@@ -6,7 +6,8 @@
 use std::mem::MaybeUninit;
 
 use bytes::{Buf, Bytes};
-use http::header::{CONNECTION, CONTENT_LENGTH, EXPECT, TRANSFER_ENCODING};
+use http::header::{CONNECTION, CONTENT_LENGTH, EXPECT, HOST, TRANSFER_ENCODING};
+use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
 use httparse::{Header, Status};
 
@@ -207,6 +208,37 @@ pub fn parse_request(input: &mut Bytes, head_bytes: u32) -> Result<Option<Reques
     request.extensions_mut().insert(Spelling::new(input.clone(), parsed, None));
     input.advance(length);
     Ok(Some(RequestHead { request, framing, keep_alive, expects_continue }))
+}
+
+/// Returns the method, target and `Host` of a head that [`parse_request`] has rejected, for the access log only. A method
+/// or target that is unknown is `-`.
+pub fn summarize(input: &[u8]) -> Parts {
+    const LOGGED_BYTES: usize = 1_024;
+    let mut lines = input.split(|byte| *byte == b'\n').map(|line| line[..line.len().min(LOGGED_BYTES)].trim_ascii());
+    let mut words = lines.next().unwrap_or_default().split(|byte| *byte == b' ');
+    let (mut head, ()) = Request::new(()).into_parts();
+    head.method = Method::from_bytes(words.next().unwrap_or_default()).or(Method::from_bytes(b"-")).unwrap_or_default();
+    head.uri = Uri::try_from(words.next().unwrap_or_default()).unwrap_or(Uri::from_static("-"));
+
+    for line in lines.take_while(|line| !line.is_empty()) {
+        if let Some((name, value)) = line.split_at_checked("host:".len())
+            && name.eq_ignore_ascii_case(b"host:")
+            && let Ok(value) = HeaderValue::from_bytes(value.trim_ascii())
+        {
+            head.headers.insert(HOST, value);
+            break;
+        }
+    }
+    head
+}
+
+/// Returns the idle timeout that a response announces, in seconds (draft-thomson-hybi-http-timeout section 2.1).
+pub fn keep_alive_timeout(headers: &HeaderMap) -> Option<u64> {
+    const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
+    tokens(headers.get(KEEP_ALIVE)?.as_bytes()).find_map(|parameter| {
+        let (name, seconds) = parameter.split_at_checked("timeout=".len())?;
+        if name.eq_ignore_ascii_case(b"timeout=") { decimal(seconds) } else { None }
+    })
 }
 
 /// Parses a request line without its LF (RFC 9112 section 3).

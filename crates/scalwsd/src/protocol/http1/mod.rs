@@ -2,7 +2,7 @@
 //!
 //! No received byte is forwarded as framing: a message is parsed, and its head and length are written again.
 //!
-//! - `connection` reads and writes a socket.
+//! - `connection` reads and writes a socket, and `input_memory` charges for its buffers.
 //! - [`encode`] writes heads and trailers, [`head`] parses heads, and [`decode`] parses bodies. They are pure.
 //! - `spelling` keeps the case of field names and the reason phrase.
 
@@ -10,6 +10,7 @@ mod connection;
 pub mod decode;
 pub mod encode;
 pub mod head;
+mod input_memory;
 mod spelling;
 
 pub use connection::Connection;

@@ -2,6 +2,7 @@
 //! key rotation and node failures.
 
 mod gateway_fleets;
+mod load_balancer;
 mod safe_changes;
 mod troubleshooting;
 
@@ -344,6 +345,7 @@ fn the_helm_lifecycle_on_three_nodes_drops_no_request() -> Result<()> {
     eprintln!("{report}");
     lived?;
     ensure!(report.failed.is_empty(), "{:#?}\n{}", report.failed, release.logs());
+    load_balancer::terminate_a_proxy(&release)?;
     lose_the_controllers(&release, &admin, &runtime)?;
     if nightly() {
         lose_a_node(&release, &runtime)?;
