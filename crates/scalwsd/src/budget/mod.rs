@@ -105,8 +105,7 @@ impl Budget {
 
     /// Measures the load of the threads and the kernel's socket buffers, and enforces the limits. Never returns.
     pub(crate) async fn monitor(self: Arc<Self>) {
-        let sockets = self.sockets.monitor(|| self.is_plentiful(), || self.is_scarce());
-        tokio::join!(self.scheduler.monitor(), sockets, self.recheck_limits());
+        tokio::join!(self.scheduler.monitor(), self.sockets.monitor(|| self.is_scarce()), self.recheck_limits());
     }
 
     /// Returns whether there is memory for buffers that gain little.

@@ -9,7 +9,7 @@ use rustix::net::sockopt::set_socket_recv_buffer_size;
 use tokio::net::TcpStream;
 
 /// The size of a fixed buffer, which is the kernel's initial size.
-pub(super) const FIXED_BYTES: u32 = 128 << 10;
+const FIXED_BYTES: usize = 128 << 10;
 /// Up to this round-trip time, such a buffer still allows more than 10 MB/s.
 const NEARBY_MICROSECONDS: u32 = 5_000;
 
@@ -24,12 +24,13 @@ getsockopt_impl!(
     nix::sys::socket::sockopt::GetStruct<[u32; 18]>
 );
 
-/// Fixes the size for the rest of the connection, unless the member is distant. Queued data is kept.
+/// Fixes the size for a new connection, unless the member is distant. Later, the kernel would drop data that is within a
+/// window it has advertised.
 pub(super) fn fix(stream: &TcpStream) {
     if let Ok([.., round_trip]) = getsockopt(stream, TcpInfo)
         && round_trip <= NEARBY_MICROSECONDS
     {
         // The kernel doubles the value (socket(7)).
-        let _closed = set_socket_recv_buffer_size(stream, FIXED_BYTES as usize / 2);
+        let _closed = set_socket_recv_buffer_size(stream, FIXED_BYTES / 2);
     }
 }

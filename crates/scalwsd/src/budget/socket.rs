@@ -55,35 +55,22 @@ pub(crate) struct MeteredStream(Arc<Metered>);
 struct Metered {
     stream: Mutex<TcpStream>,
     memory: ConnectionMemory,
-    remote: Remote,
     /// The charge for the TLS handshake while it lasts, and otherwise 0.
     handshake_bytes: AtomicU64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Remote {
-    Client,
-    Member,
-}
-
 impl MeteredStream {
-    /// Wraps a connection from a client.
-    pub(crate) fn new(stream: TcpStream, charge: &Charge) -> MeteredStream {
-        MeteredStream::register(stream, charge, Remote::Client)
-    }
-
     /// Wraps a connection to a member.
     pub(crate) fn to_member(stream: TcpStream, charge: &Charge) -> MeteredStream {
         if !charge.budget().is_plentiful() {
             receive_buffer::fix(&stream);
         }
-        MeteredStream::register(stream, charge, Remote::Member)
+        MeteredStream::new(stream, charge)
     }
 
-    fn register(stream: TcpStream, charge: &Charge, remote: Remote) -> MeteredStream {
+    pub(crate) fn new(stream: TcpStream, charge: &Charge) -> MeteredStream {
         let memory = ConnectionMemory::new(charge);
-        let metered =
-            Arc::new(Metered { stream: Mutex::new(stream), memory, remote, handshake_bytes: AtomicU64::new(0) });
+        let metered = Arc::new(Metered { stream: Mutex::new(stream), memory, handshake_bytes: AtomicU64::new(0) });
         charge.budget().sockets.new.lock().push(Arc::downgrade(&metered));
         MeteredStream(metered)
     }
@@ -142,12 +129,12 @@ impl Drop for MeteredStream {
 }
 
 impl Metered {
-    /// Returns the memory of the receive queues and of the send queue, in bytes.
-    fn measure(&self) -> (u32, u32) {
+    /// Returns the memory of the send queue.
+    fn measure(&self) -> u32 {
         // The lock is released before the resize, because an eviction may drop this socket.
         let (received, sending) = queue_memory(&self.stream.lock());
         self.memory.set(Part::Kernel, u64::from(received) + u64::from(sending));
-        (received, sending)
+        sending
     }
 
     /// Holds a charge until the send queue is empty. An eviction or a timeout resets the connection.
@@ -159,7 +146,7 @@ impl Metered {
         self.memory.charge_to(&charge);
         let acknowledged = async {
             let mut delay = Duration::from_millis(10);
-            while self.measure().1 > SMALL_QUEUE_BYTES {
+            while self.measure() > SMALL_QUEUE_BYTES {
                 sleep(delay).await;
                 delay = (2 * delay).min(Duration::from_secs(1));
             }
@@ -214,8 +201,8 @@ pub(super) struct Sockets {
 
 impl Sockets {
     /// Measures each socket at least once per second until it is closed, and more often while memory `is_scarce`.
-    /// Unless it `is_plentiful`, members that are ahead of their reader get a smaller buffer. Never returns.
-    pub(super) async fn monitor(&self, is_plentiful: impl Fn() -> bool, is_scarce: impl Fn() -> bool) {
+    /// Never returns.
+    pub(super) async fn monitor(&self, is_scarce: impl Fn() -> bool) {
         let mut sockets = VecDeque::new();
         loop {
             sleep(INTERVAL).await;
@@ -229,10 +216,7 @@ impl Sockets {
             }
             for number in 1..=count {
                 if let Some(socket) = sockets.pop_front().and_then(|socket| socket.upgrade()) {
-                    let (received, _) = socket.measure();
-                    if socket.remote == Remote::Member && received > receive_buffer::FIXED_BYTES && !is_plentiful() {
-                        receive_buffer::fix(&socket.stream.lock());
-                    }
+                    socket.measure();
                     sockets.push_back(Arc::downgrade(&socket));
                 }
                 if number % 1_024 == 0 {

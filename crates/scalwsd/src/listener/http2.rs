@@ -35,9 +35,9 @@ use crate::protocol::http2::{CONNECTION_WINDOW, MAX_STREAMS, SEND_BUFFER, STREAM
 use crate::protocol::http2_flood::Allowance;
 use crate::protocol::socket::Socket;
 
-/// A client that resets a stream after waiting this long has hit a deadline, and is not flooding. With
-/// [`MAX_STREAMS`], it cannot start more requests that way than by letting them complete.
-const PATIENCE_NS: u64 = 20_000_000;
+/// A client that resets a stream after waiting this long has hit a deadline, and is not flooding.
+/// [`MAX_STREAMS`] limits the rate of such streams to that of a backend with this latency.
+const PATIENCE_NS: u64 = 50_000_000;
 
 /// What the streams of a connection share.
 pub(super) struct ConnectionContext<'a> {
@@ -121,6 +121,10 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
 
         let uploaded = context.uploaded.swap(0, Ordering::Relaxed);
         let wanted = upload_window.poll_size(cx, uploaded, streams.len() - 1, charge);
+        if !upload_window.cover(streams.len() - 1) {
+            // Further streams get ordinary windows on a new connection.
+            peer.request_shutdown();
+        }
         // This fails until the client has acknowledged the last change, which wakes this task.
         if wanted != window && connection.set_initial_window_size(wanted).is_ok() {
             window = wanted;

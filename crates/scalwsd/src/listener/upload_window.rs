@@ -17,6 +17,8 @@ use crate::protocol::http2::STREAM_WINDOW;
 pub(super) const LARGE_WINDOW: u32 = 4 << 20;
 /// An upload is fast if it fills an ordinary window within this time.
 const PERIOD: Duration = Duration::from_secs(1);
+/// A connection with more streams would soon exceed its share.
+const STREAMS_MAX: usize = 4;
 
 /// Decides the stream window of one connection.
 #[derive(Default)]
@@ -35,30 +37,32 @@ impl UploadWindow {
         if received == 0 && self.timer.is_none() {
             return STREAM_WINDOW;
         }
+
         self.received += received;
-        let is_fast = self.received >= STREAM_WINDOW as usize;
+        if self.share.is_none() && self.received >= STREAM_WINDOW as usize && streams <= STREAMS_MAX {
+            self.share = charge.reserve_window(large_windows(streams));
+        }
 
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(PERIOD)));
         if clock::has_expired(timer.as_mut(), cx) {
-            if !is_fast {
+            if self.received == 0 {
+                // Only now, because a client may acknowledge a smaller window ahead of data that exceeds it.
                 *self = UploadWindow::default();
-                return STREAM_WINDOW;
+            } else {
+                self.received = 0;
+                timer.as_mut().reset(Instant::now() + PERIOD);
+                cx.waker().wake_by_ref();
             }
-            timer.as_mut().reset(Instant::now() + PERIOD);
-            cx.waker().wake_by_ref();
-            self.received = 0;
-            // Asking again lets the budget take the share back.
-            self.share = None;
-        }
-
-        let needed = streams as u64 * u64::from(LARGE_WINDOW);
-        if self.share.is_none() && is_fast {
-            self.share = charge.reserve_window(needed);
-        }
-        if self.share.take_if(|share| !share.grow_to(needed)).is_some() {
-            // Otherwise the window would change with every stream that opens or closes.
-            self.received = 0;
         }
         if self.share.is_some() { LARGE_WINDOW } else { STREAM_WINDOW }
     }
+
+    /// Extends the share to this many `streams`. Returns `false` if they have large windows that it cannot cover.
+    pub(super) fn cover(&mut self, streams: usize) -> bool {
+        self.share.as_mut().is_none_or(|share| share.grow_to(large_windows(streams)))
+    }
+}
+
+fn large_windows(streams: usize) -> u64 {
+    streams as u64 * u64::from(LARGE_WINDOW)
 }

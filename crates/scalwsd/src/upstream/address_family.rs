@@ -16,10 +16,16 @@ pub(super) fn connect_udp(address: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// Other errors, such as a lack of file descriptors, say nothing about the route.
 pub(super) fn has_route(address: SocketAddr) -> bool {
-    let errno = connect_udp(address).err().and_then(|error| Errno::from_io_error(&error));
-    !matches!(errno, Some(Errno::NETUNREACH | Errno::HOSTUNREACH | Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT))
+    !connect_udp(address).is_err_and(|error| means_no_route(&error))
+}
+
+/// Other errors, such as a lack of file descriptors, say nothing about the route.
+pub(super) fn means_no_route(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::NETUNREACH | Errno::HOSTUNREACH | Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT)
+    )
 }
 
 /// Removes and returns the addresses of one family if only the other is reachable. `addresses` must be sorted.

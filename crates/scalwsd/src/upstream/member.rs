@@ -192,9 +192,13 @@ impl Member {
         Ok(stream)
     }
 
-    /// Opens a connected, non-blocking UDP socket. A failure starts the backoff.
+    /// Opens a connected, non-blocking UDP socket. A missing route starts the backoff.
     pub(crate) fn connect_udp(&self) -> io::Result<UdpSocket> {
-        let socket = address_family::connect_udp(self.address).inspect_err(|_| self.record_failure())?;
+        let socket = address_family::connect_udp(self.address).inspect_err(|error| {
+            if address_family::means_no_route(error) {
+                self.record_failure();
+            }
+        })?;
         socket.set_nonblocking(true)?;
         Ok(socket)
     }

@@ -182,7 +182,7 @@ impl Attempts<'_> {
         self.pool.adapt_to_protocol(request)?;
         self.pool.targets.resolved().await;
         if let bytes @ 1.. = self.replay_bytes(request) {
-            request.body_mut().keep_for_replay(&self.pool.account, bytes as usize);
+            request.body_mut().keep_for_replay(&self.pool.account, self.charge, bytes as usize);
         }
 
         let began_ms = clock::now_ms();

@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use bytes::Bytes;
+use h2::client::{ResponseFuture, SendRequest};
 use http::Request;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -120,7 +121,7 @@ async fn streams_that_are_cancelled_at_their_deadline_are_no_flood() {
         until(|| backend.requests() == 100 * round as usize).await;
 
         // sleep: this is the deadline of the calls.
-        tokio::time::sleep(Duration::from_millis(40)).await;
+        tokio::time::sleep(Duration::from_millis(80)).await;
         let resets = streams.flat_map(|stream| frame(3, 0, stream, &8_u32.to_be_bytes()));
         client.write_all(&[resets.collect(), frame(PING, 0, 0, &[0; 8])].concat()).await.unwrap();
         while read_frame(&mut client).await != PING {}
@@ -129,7 +130,7 @@ async fn streams_that_are_cancelled_at_their_deadline_are_no_flood() {
 }
 
 /// Starts an upload over HTTP/2 to a backend that reads as fast as it can. The capacity of the stream is its window.
-async fn begin_upload(fixture: &mut Fixture) -> (h2::SendStream<Bytes>, impl Sized + use<>) {
+async fn begin_upload(fixture: &mut Fixture) -> (h2::SendStream<Bytes>, (SendRequest<Bytes>, ResponseFuture)) {
     let discard =
         |_, mut stream: TcpStream| async move { drop(tokio::io::copy(&mut stream, &mut tokio::io::sink()).await) };
     fixture.serve("a.example", &[&scripted(discard).await.0], |forward| forward.options.body_bytes = Some(0)).await;
@@ -177,4 +178,20 @@ async fn a_window_does_not_grow_while_memory_is_scarce_or_beyond_the_share_of_it
         let (mut stream, _open) = begin_upload(&mut fixture).await;
         assert!(upload(&mut stream, 4 << 20).await <= ORDINARY_WINDOW, "{limit}");
     }
+}
+
+#[tokio::test]
+async fn a_connection_with_more_large_windows_than_its_share_is_retired_and_its_upload_continues() {
+    let mut fixture = Fixture::with_limits(1024 * MIB, 1_000).await;
+    let (mut stream, (mut sender, _response)) = begin_upload(&mut fixture).await;
+    within(async { while upload(&mut stream, 64 << 10).await <= ORDINARY_WINDOW {} }).await;
+
+    let mut others = Vec::new();
+    while let Ok(other) = sender.send_request(Request::get("http://a.example/").body(()).unwrap(), true) {
+        others.push(other);
+        assert!(others.len() < 100, "no GOAWAY");
+        upload(&mut stream, 64 << 10).await;
+    }
+    assert!(others.len() >= 11, "{}", others.len());
+    upload(&mut stream, 8 << 20).await;
 }

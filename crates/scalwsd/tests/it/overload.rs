@@ -289,7 +289,10 @@ async fn memory_that_a_client_fills_is_taken_back_from_that_client() {
     ];
     // The first read of a connection is short, and must not complete the head.
     let long_target = format!("/hang?{}", "x".repeat(2_000));
+    let chunked = "POST /hang HTTP/1.1\r\nHost: a.example\r\nTransfer-Encoding: chunked\r\n\r\n";
+    let chunks = format!("1;{}\r\nx\r\n", "e".repeat(15_000)).repeat(4);
     for (name, connections, bytes) in [
+        ("an incomplete chunk size", 20, format!("{chunked}{chunks}1").into_bytes()),
         ("an incomplete head", 20, format!("GET / HTTP/1.1\r\nX: {}", "x".repeat(60_000)).into_bytes()),
         ("pipelined input", 20, (request("a.example", &long_target) + &"x".repeat(60_000)).into_bytes()),
         ("an incomplete HTTP/2 head", 20, [preface(0), streams(END_STREAM, large, 1)].concat()),

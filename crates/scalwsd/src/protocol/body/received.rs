@@ -55,6 +55,8 @@ struct StoredBody {
 #[derive(Debug)]
 struct Http2Body {
     inbox: Arc<Mutex<Inbox>>,
+    /// Data that was taken from the inbox and not yet returned.
+    taken: Bytes,
     flow_control: FlowControl,
     /// The unread part of the `Content-Length`, which h2 enforces.
     remaining: Option<u64>,
@@ -104,7 +106,13 @@ impl ReceivedBody {
         // A short body has often arrived already, and needs no task.
         let is_pending = receiving.as_mut().now_or_never().is_none();
         let _receiver = is_pending.then(|| AbortOnDropHandle::new(budget::spawn(receiving)));
-        ReceivedBody(Kind::Http2(Box::new(Http2Body { inbox, flow_control, remaining, _receiver })))
+        ReceivedBody(Kind::Http2(Box::new(Http2Body {
+            inbox,
+            taken: Bytes::new(),
+            flow_control,
+            remaining,
+            _receiver,
+        })))
     }
 
     /// Returns whether the peer has sent all of the body.
@@ -191,20 +199,24 @@ async fn next_of_large_body(stream: &mut RecvStream) -> Option<Result<Bytes, h2:
 
 impl Http2Body {
     fn poll_frame(&mut self, cx: &mut Context<'_>) -> Polled {
-        let mut inbox = self.inbox.lock();
-        if inbox.data.is_empty() {
-            if !inbox.is_closed {
-                inbox.reader = Some(cx.waker().clone());
-                return Poll::Pending;
+        if self.taken.is_empty() {
+            let mut inbox = self.inbox.lock();
+            if inbox.data.is_empty() {
+                if !inbox.is_closed {
+                    inbox.reader = Some(cx.waker().clone());
+                    return Poll::Pending;
+                }
+                return Poll::Ready(inbox.last.take().map(|last| last.map(Frame::trailers).map_err(BodyError::http)));
             }
-            return Poll::Ready(inbox.last.take().map(|last| last.map(Frame::trailers).map_err(BodyError::http)));
+            let data = std::mem::take(&mut inbox.data);
+            self.taken = match &mut inbox.reservation {
+                Some(reservation) => reservation.move_to(data),
+                None => Bytes::from(data),
+            };
         }
-        let data = std::mem::take(&mut inbox.data);
-        let data = match &mut inbox.reservation {
-            Some(reservation) => reservation.move_to(data),
-            None => Bytes::from(data),
-        };
-        drop(inbox);
+
+        // Timeouts apply to each frame, so a large window must not make it larger.
+        let data = self.taken.split_to(self.taken.len().min(STREAM_WINDOW as usize));
         self.remaining = self.remaining.map(|remaining| remaining.saturating_sub(data.len() as u64));
         // This fails only for a stream that is already closed.
         let _closed = self.flow_control.release_capacity(data.len());
@@ -237,7 +249,7 @@ impl Body for ReceivedBody {
             Kind::Stored(body) => body.data.is_empty() && body.trailers.is_none(),
             Kind::Http2(body) => {
                 let inbox = body.inbox.lock();
-                inbox.is_closed && inbox.data.is_empty() && inbox.last.is_none()
+                body.taken.is_empty() && inbox.is_closed && inbox.data.is_empty() && inbox.last.is_none()
             }
         }
     }

@@ -9,8 +9,9 @@ use http::HeaderMap;
 use hyper::body::{Body, Frame};
 use parking_lot::Mutex;
 
-use super::buffer::MemoryBuffer;
+use super::buffer::{FREE_BYTES, MemoryBuffer};
 use super::{BodyError, Polled};
+use crate::budget::Reservation;
 
 /// One attempt's reader of a shared body. It yields what was kept, and then continues with the source.
 #[derive(Debug)]
@@ -19,6 +20,8 @@ pub(super) struct Replay<B> {
     attempt: u32,
     offset: usize,
     has_read_trailers: bool,
+    /// Whether this is the body of the request itself, from which the attempts get their readers.
+    is_original: bool,
 }
 
 #[derive(Debug)]
@@ -27,6 +30,8 @@ struct Shared<B> {
     length: Option<u64>,
     /// All data read from the source, or `None` once it did not fit or the source failed.
     kept: Option<MemoryBuffer>,
+    /// The part of `kept` that no quota covers.
+    memory: Reservation,
     trailers: Option<HeaderMap>,
     /// Only the readers of this attempt may read. The connection of an earlier one may still hold its reader.
     attempt: u32,
@@ -34,16 +39,22 @@ struct Shared<B> {
 }
 
 impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> Replay<B> {
-    pub(super) fn new(source: B, buffer: MemoryBuffer) -> Replay<B> {
+    pub(super) fn new(source: B, buffer: MemoryBuffer, memory: Reservation) -> Replay<B> {
         let length = source.size_hint().exact();
-        let shared = Shared { source, length, kept: Some(buffer), trailers: None, attempt: 0, waiting: None };
-        Replay { shared: Arc::new(Mutex::new(shared)), attempt: 0, offset: 0, has_read_trailers: false }
+        let shared = Shared { source, length, kept: Some(buffer), memory, trailers: None, attempt: 0, waiting: None };
+        Replay {
+            shared: Arc::new(Mutex::new(shared)),
+            attempt: 0,
+            offset: 0,
+            has_read_trailers: false,
+            is_original: true,
+        }
     }
 
     /// Returns a reader for the current attempt.
     pub(super) fn reader(&self) -> Replay<B> {
         let attempt = self.shared.lock().attempt;
-        Replay { shared: Arc::clone(&self.shared), attempt, offset: 0, has_read_trailers: false }
+        Replay { shared: Arc::clone(&self.shared), attempt, offset: 0, has_read_trailers: false, is_original: false }
     }
 
     /// Fails the existing readers and starts a new attempt. Does nothing and returns `false` if data was lost.
@@ -72,10 +83,6 @@ impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> Replay<B> {
             self.has_read_trailers = true;
             return Poll::Ready(Some(Ok(Frame::trailers(trailers.clone()))));
         }
-        // Without the request's own reader there is no further attempt, and a stream may last for hours.
-        if Arc::strong_count(&self.shared) == 1 {
-            shared.kept = None;
-        }
         shared.waiting = Some(cx.waker().clone());
         let frame = ready!(Pin::new(&mut shared.source).poll_frame(cx));
         match &frame {
@@ -89,6 +96,7 @@ impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> Replay<B> {
             Some(Err(_)) => shared.kept = None,
             None => {}
         }
+        shared.update_memory();
         Poll::Ready(frame)
     }
 
@@ -106,7 +114,27 @@ impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> Replay<B> {
     }
 }
 
+impl<B> Drop for Replay<B> {
+    /// Frees the copy when no further attempt can follow, because a stream may last for hours.
+    fn drop(&mut self) {
+        if !self.is_original {
+            return;
+        }
+        let mut shared = self.shared.lock();
+        // The reader of a later attempt may still need it.
+        if shared.attempt == 0 {
+            shared.kept = None;
+            shared.update_memory();
+        }
+    }
+}
+
 impl<B> Shared<B> {
+    fn update_memory(&mut self) {
+        let kept = self.kept.as_ref().map_or(0, MemoryBuffer::len);
+        self.memory.resize(kept.min(FREE_BYTES) as u64);
+    }
+
     fn unread(&self, offset: usize) -> &[u8] {
         self.kept.as_ref().map_or(&[], |kept| kept.chunk_at(offset))
     }

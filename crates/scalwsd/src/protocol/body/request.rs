@@ -18,7 +18,7 @@ use super::buffer::{BodyReader, BodyWriter, MEMORY_MAX, MemoryBuffer};
 use super::received::ReceivedBody;
 use super::replay::Replay;
 use super::{Account, BodyError, Polled};
-use crate::budget::{self, Overload};
+use crate::budget::{self, Charge, Overload};
 use crate::clock;
 use crate::protocol::headers;
 
@@ -146,13 +146,13 @@ impl RequestBody {
     }
 
     /// Keeps up to `max_bytes` of a streamed body as it is sent, so that [`RequestBody::try_clone`] succeeds.
-    pub fn keep_for_replay(&mut self, account: &Account, max_bytes: usize) {
+    pub fn keep_for_replay(&mut self, account: &Account, charge: &Charge, max_bytes: usize) {
         if self.rest.is_some() {
             let buffer = MemoryBuffer::new(account.buffers.requests.share(&account.namespace), max_bytes);
             let progress = self.progress.clone();
             let source = std::mem::take(self);
             self.progress = progress;
-            self.replay = Some(Box::new(Replay::new(source, buffer)));
+            self.replay = Some(Box::new(Replay::new(source, buffer, charge.reserve(0))));
         }
     }
 

@@ -464,7 +464,9 @@ impl IncomingBody {
                 return Poll::Ready(Ok(frame));
             }
             ready!(poll_turn(cx));
-            shared.input_memory.on_consumed(shared.input.len());
+            if shared.input.is_empty() {
+                shared.input_memory.on_consumed();
+            }
             match shared.poll_fill(cx)? {
                 Poll::Ready(0) => self.decoder.close().map_err(io::Error::other)?,
                 Poll::Ready(_) => {}

@@ -33,9 +33,9 @@ impl InputMemory {
         self.set(self.head.max(self.latest), 0);
     }
 
-    /// Records that the reader of the body has consumed all but `unparsed` bytes.
-    pub(super) fn on_consumed(&mut self, unparsed: usize) {
-        self.set(self.head, unparsed);
+    /// Records that the reader of the body has consumed all input. Even one byte would keep its buffer alive.
+    pub(super) fn on_consumed(&mut self) {
+        self.set(self.head, 0);
     }
 
     /// Records that the connection has neither a request nor unparsed bytes.
