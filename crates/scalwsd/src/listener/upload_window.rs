@@ -13,12 +13,12 @@ use crate::budget::{Charge, WindowShare};
 use crate::clock;
 use crate::protocol::http2::STREAM_WINDOW;
 
-/// Allows about 60 MB/s with a round trip of 50 ms.
-pub(super) const LARGE_WINDOW: u32 = 4 << 20;
+/// Allows about 100 MB/s with a round trip of 50 ms.
+pub(super) const LARGE_WINDOW: u32 = 8 << 20;
 /// An upload is fast if it fills an ordinary window within this time.
 const PERIOD: Duration = Duration::from_secs(1);
 /// A connection with more streams would soon exceed its share.
-const STREAMS_MAX: usize = 4;
+const STREAMS_MAX: usize = 3;
 
 /// Decides the stream window of one connection.
 #[derive(Default)]

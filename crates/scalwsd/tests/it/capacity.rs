@@ -192,6 +192,6 @@ async fn a_connection_with_more_large_windows_than_its_share_is_retired_and_its_
         assert!(others.len() < 100, "no GOAWAY");
         upload(&mut stream, 64 << 10).await;
     }
-    assert!(others.len() >= 11, "{}", others.len());
+    assert!(others.len() >= 5, "{}", others.len());
     upload(&mut stream, 8 << 20).await;
 }
