@@ -80,7 +80,7 @@ impl MeteredStream {
         self.charge_handshake(*Cost::HANDSHAKE_BYTES.start());
     }
 
-    /// Records a read that did not use [`AsyncRead`].
+    /// Charges for a read during the handshake. [`AsyncRead`] calls this, and any other reader must.
     pub(crate) fn record_read(&self, bytes: usize) {
         if let charged @ 1.. = self.0.handshake_bytes.load(Ordering::Relaxed) {
             let needed = charged + Cost::HANDSHAKE_EXPANSION * bytes as u64;

@@ -37,7 +37,7 @@ use crate::protocol::socket::Socket;
 
 /// A client that resets a stream after waiting this long has hit a deadline, and is not flooding.
 /// [`MAX_STREAMS`] limits the rate of such streams to that of a backend with this latency.
-const PATIENCE_NS: u64 = 50_000_000;
+const MIN_DEADLINE_NS: u64 = 50_000_000;
 
 /// What the streams of a connection share.
 pub(super) struct ConnectionContext<'a> {
@@ -194,7 +194,7 @@ fn serve_stream(
         // Sending the response takes as long as the client likes.
         drop(head);
         let Some(response) = response else {
-            if clock::coarse_ns() - began_ns >= PATIENCE_NS {
+            if clock::coarse_ns() - began_ns >= MIN_DEADLINE_NS {
                 context.allowance.add_frame(0);
             }
             return;
