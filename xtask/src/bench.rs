@@ -13,6 +13,8 @@ enum Benchmark {
     Proxy,
     /// Latency of one namespace and peak memory while another overloads the proxy, compared with nginx
     Overload,
+    /// WebSockets, event streams, slow downloads and slow uploads that fit a memory limit, compared with nginx
+    Capacity,
     /// Latency from a manifest change to the first request that sees it
     Route,
     /// Cost of translating one change in a large cluster
@@ -57,6 +59,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let name = match options.benchmark {
         Benchmark::Proxy => "proxy",
         Benchmark::Overload => "overload",
+        Benchmark::Capacity => "capacity",
         Benchmark::Route => "route",
         Benchmark::Translate => "translate",
         Benchmark::Push => "push",

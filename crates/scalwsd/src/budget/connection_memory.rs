@@ -21,6 +21,8 @@ pub(crate) enum Part {
     Kernel,
     /// The TLS handshake or session.
     Tls,
+    /// What the proxy sends in a TLS handshake, which may be a tenant's long certificate chain.
+    Flight,
     /// The fixed cost of HTTP/2.
     Http2,
     /// The capacity of h2's queue, which never shrinks.
@@ -34,7 +36,7 @@ pub(crate) struct ConnectionMemory(Arc<Mutex<Parts>>);
 #[derive(Debug)]
 struct Parts {
     /// By [`Part`].
-    bytes: [u64; 4],
+    bytes: [u64; 5],
     total: Reservation,
 }
 
@@ -60,12 +62,20 @@ impl Parts {
 
 impl ConnectionMemory {
     pub(super) fn new(charge: &Charge) -> ConnectionMemory {
-        ConnectionMemory(Arc::new(Mutex::new(Parts { bytes: [0; 4], total: charge.reserve(0) })))
+        ConnectionMemory(Arc::new(Mutex::new(Parts { bytes: [0; 5], total: charge.reserve(0) })))
     }
 
     /// Sets the size of a part. Growth may evict any charge.
     pub(crate) fn set(&self, part: Part, bytes: u64) {
         self.0.lock().set(part, bytes);
+    }
+
+    /// Raises the size of a part to at least `bytes`. This may evict any charge.
+    pub(super) fn grow(&self, part: Part, bytes: u64) {
+        let mut parts = self.0.lock();
+        if bytes > parts.bytes[part as usize] {
+            parts.set(part, bytes);
+        }
     }
 
     /// Makes all parts count for another charge.
@@ -83,9 +93,7 @@ impl ConnectionMemory {
     /// Charges for a DATA frame until h2 has sent or dropped it, which may be long after its stream ends.
     pub(crate) fn queue_frame(&self, data: Bytes) -> Bytes {
         if let frames @ 1.. = (Arc::strong_count(&self.0) as u64).saturating_sub(UNCHARGED_FRAMES) {
-            let mut parts = self.0.lock();
-            let capacity = parts.bytes[Part::Frames as usize].max(frames * FRAME_BYTES);
-            parts.set(Part::Frames, capacity);
+            self.grow(Part::Frames, frames * FRAME_BYTES);
         }
         let data = if data.len() < COPIED_BYTES { Bytes::copy_from_slice(&data) } else { data };
         Bytes::from_owner(QueuedFrame { _reservation: self.reserve(data.len()), data, _connection: self.clone() })

@@ -68,7 +68,7 @@ pub(super) struct Usage {
     pub(super) client: Option<IpAddr>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum User {
     Client(IpAddr),
     Namespace(u64),
@@ -78,6 +78,10 @@ enum User {
 }
 
 impl Usage {
+    fn is_evictable(&self) -> bool {
+        self.amount > 0 && self.activity != Activity::Pinned
+    }
+
     fn is_expendable(&self, now_ns: u64) -> bool {
         let is_new = self.client.is_some() && now_ns.saturating_sub(self.since_ns) < IDLE_GRACE_NS;
         self.activity == Activity::Idle && !is_new
@@ -102,22 +106,65 @@ impl Usage {
     }
 }
 
+/// What all users hold of one resource at one time.
+#[derive(Debug)]
+pub(super) struct Totals {
+    pub(super) taken_ns: u64,
+    /// The amount of the idle connections that would be closed before any work is ended.
+    pub(super) expendable: u64,
+    weights: HashMap<User, u64>,
+    /// The work that would be ended first.
+    next: Option<Usage>,
+}
+
+impl Totals {
+    pub(super) fn new(usages: &[Usage], now_ns: u64) -> Totals {
+        let evictable = usages.iter().filter(|usage| usage.is_evictable());
+        let (idle, busy): (Vec<&Usage>, Vec<_>) = evictable.partition(|usage| usage.is_expendable(now_ns));
+
+        let mut weights = HashMap::new();
+        for usage in &busy {
+            for user in usage.users().into_iter().flatten() {
+                *weights.entry(user).or_default() += usage.weight(user);
+            }
+        }
+
+        let expendable = idle.iter().map(|usage| usage.amount).sum();
+        let mut totals = Totals { taken_ns: now_ns, expendable, weights, next: None };
+        totals.next = busy.into_iter().min_by_key(|usage| totals.rank(usage)).copied();
+        totals
+    }
+
+    fn weight(&self, user: Option<User>) -> u64 {
+        user.and_then(|user| self.weights.get(&user).copied()).unwrap_or(0)
+    }
+
+    /// Work with a lower rank is ended first.
+    fn rank(&self, usage: &Usage) -> ([Reverse<u64>; 3], u64) {
+        let mut weights = usage.users().map(|user| Reverse(self.weight(user)));
+        weights.sort_unstable();
+        (weights, usage.since_ns)
+    }
+
+    /// Returns whether the work that would be ended first has a client, namespace or backend that, even without that
+    /// work, holds `margin` more than its counterpart of `newcomer`.
+    pub(super) fn has_heavier_user(&self, newcomer: &Usage, margin: u64) -> bool {
+        let Some(next) = &self.next else { return false };
+        next.users().into_iter().zip(newcomer.users()).any(|(user, counterpart)| {
+            let remaining = user.map_or(0, |user| self.weight(Some(user)) - next.weight(user));
+            remaining > self.weight(counterpart) + margin * RESPONDING_DIVISOR
+        })
+    }
+}
+
 /// Returns the indices of the charges that can be evicted, in the order of eviction.
 pub(super) fn order(usages: &[Usage], now_ns: u64) -> Vec<usize> {
-    let evictable = (0..usages.len()).filter(|at| usages[*at].amount > 0 && usages[*at].activity != Activity::Pinned);
+    let evictable = (0..usages.len()).filter(|at| usages[*at].is_evictable());
     let (mut idle, mut busy): (Vec<_>, Vec<_>) = evictable.partition(|at| usages[*at].is_expendable(now_ns));
     idle.sort_by_key(|at| usages[*at].since_ns);
-    let mut totals = HashMap::<User, u64>::new();
-    for at in &busy {
-        for user in usages[*at].users().into_iter().flatten() {
-            *totals.entry(user).or_default() += usages[*at].weight(user);
-        }
-    }
-    busy.sort_by_cached_key(|at| {
-        let mut weights = usages[*at].users().map(|user| Reverse(user.map_or(0, |user| totals[&user])));
-        weights.sort_unstable();
-        (weights, usages[*at].since_ns)
-    });
+
+    let totals = Totals::new(usages, now_ns);
+    busy.sort_by_cached_key(|at| totals.rank(&usages[*at]));
     idle.append(&mut busy);
     idle
 }
@@ -151,6 +198,23 @@ mod tests {
             Usage { client: None, ..usage(0, Activity::Idle, NOW) },
         ];
         assert_eq!(order(&usages, NOW), [6, 5, 7, 3, 4, 2, 1]);
+    }
+
+    #[test]
+    fn totals_count_old_idle_connections_as_expendable_and_never_as_work() {
+        let usages = [usage(1, Activity::Idle, 0), usage(1, Activity::Idle, 0), usage(2, Activity::Idle, NOW)];
+        let totals = Totals::new(&usages, NOW);
+        assert_eq!(totals.expendable, 2);
+        assert!(!totals.has_heavier_user(&request(3, "a", "a"), 0));
+    }
+
+    #[test]
+    fn a_client_is_heavier_than_a_newcomer_only_beyond_the_margin() {
+        let usages: Vec<_> = [1, 1, 1, 2, 3].map(|client| request(client, "a", "a")).into();
+        let totals = Totals::new(&usages, NOW);
+        assert!(totals.has_heavier_user(&request(4, "a", "a"), 1));
+        assert!(!totals.has_heavier_user(&request(4, "a", "a"), 2));
+        assert!(!totals.has_heavier_user(&request(1, "a", "a"), 0));
     }
 
     #[test]

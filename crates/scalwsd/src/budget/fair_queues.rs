@@ -16,7 +16,7 @@ pub(super) struct FairQueues {
 }
 
 /// The permits of each level.
-pub(super) type Permits<'a> = [Option<SemaphorePermit<'a>>; 3];
+pub(crate) type Permits<'a> = [Option<SemaphorePermit<'a>>; 3];
 
 impl FairQueues {
     /// Creates queues with these permits for each pair, client and namespace.

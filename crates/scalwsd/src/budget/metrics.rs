@@ -28,10 +28,13 @@ pub enum Overload {
     RequestBuffer,
     /// A connection waited long for its turn on a thread.
     Cpu,
+    /// A tunnel, stream or long transfer was refused, because the budget was nearly full.
+    NearlyFull,
 }
 
 /// The labels of [`Overload`], in variant order.
-const REASONS: [&str; 7] = ["idle", "memory", "descriptors", "http2_flood", "compression", "request_buffer", "cpu"];
+const REASONS: [&str; 8] =
+    ["idle", "memory", "descriptors", "http2_flood", "compression", "request_buffer", "cpu", "nearly_full"];
 
 /// The usage, limits and refusals of a budget. The default is not exported.
 #[derive(Debug, Default)]

@@ -2,7 +2,8 @@
 //!
 //! Every connection and every HTTP/2 stream holds a [`Charge`]. A charge is never denied. When the total exceeds a
 //! limit, the budget evicts charges in the order of `eviction`, and their owners close the connection or respond with
-//! 503. Usage per client, namespace and backend is computed only then, so a request pays for none of it.
+//! 503. Shortly before that, `nearly_full` slows and refuses new work. Usage per client, namespace and backend is
+//! computed only in these two cases, so an ordinary request pays for none of it.
 //!
 //! Work that can be done without the resource, such as buffering and compression, draws on a [`Quota`] instead.
 //! CPU time is shared by the `scheduler` and the `rsa_queue`, which delay tasks and evict none.
@@ -13,6 +14,7 @@ mod eviction;
 mod fair_queues;
 mod limits;
 mod metrics;
+mod nearly_full;
 mod quota;
 mod receive_buffer;
 mod rsa_queue;
@@ -22,18 +24,19 @@ mod spawner;
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::clock;
-use charge::Registry;
 pub(crate) use charge::WindowShare;
 pub use charge::{Charge, EncoderPermit, Reservation};
+use charge::{Holder, Registry};
 pub(crate) use connection_memory::{ConnectionMemory, Part};
-use eviction::Activity;
 pub use eviction::BackendId;
+use eviction::{Activity, Totals};
+use fair_queues::FairQueues;
 use limits::Resource;
 pub use limits::{Cost, Limits};
 pub use metrics::{BudgetMetrics, Overload};
@@ -48,6 +51,9 @@ pub(crate) use spawner::{offload_rsa, spawn};
 
 /// The reason in the access log for a request or stream that was evicted.
 pub(crate) const EVICTED: &str = "the proxy is overloaded, and this client, namespace or backend uses the most";
+/// The reason in the access log for a request or stream that was refused before it began.
+pub(crate) const NEARLY_FULL: &str =
+    "the proxy is nearly full, and this client, namespace and backend have their share";
 
 /// An eviction frees this part of the limit beyond the excess, which amortizes its pass over all charges.
 const BATCH_DIVISOR: u64 = 32;
@@ -64,8 +70,10 @@ pub struct Budget {
     releasing: [AtomicU64; 2],
     registries: [Mutex<Registry>; REGISTRIES],
     next_charge: AtomicUsize,
-    /// Held during an eviction. Threads that would exceed the limit further wait for it.
-    evicting: Mutex<()>,
+    /// The latest totals by [`Resource`]. Locked during an eviction, so that threads that would exceed the limit further
+    /// wait for it.
+    totals: Mutex<[Option<Totals>; 2]>,
+    handshakes: OnceLock<FairQueues>,
     client_encoders: Arc<Quota<Option<IpAddr>>>,
     namespace_encoders: Arc<Quota<u64>>,
     windows: Arc<Quota<Option<IpAddr>>>,
@@ -92,7 +100,8 @@ impl Budget {
             releasing: Default::default(),
             registries: std::array::from_fn(|_| Mutex::default()),
             next_charge: AtomicUsize::new(0),
-            evicting: Mutex::new(()),
+            totals: Mutex::default(),
+            handshakes: OnceLock::new(),
             client_encoders: Quota::new(limits.total.bytes / 2),
             // Larger, so that a client with its full share leaves room for the other clients of its namespace.
             namespace_encoders: Quota::new(limits.total.bytes / 3 * 2),
@@ -166,26 +175,37 @@ impl Budget {
         }
     }
 
-    fn evict(&self, resource: Resource) {
-        let _evicting = self.evicting.lock();
-        let limit = self.limits.total.of(resource);
-        let remaining =
-            || self.metrics.used(resource).saturating_sub(self.releasing[resource as usize].load(Ordering::Relaxed));
-        if remaining() <= limit {
-            return;
-        }
+    /// Returns the total without what evicted charges are about to free.
+    fn remaining(&self, resource: Resource) -> u64 {
+        self.metrics.used(resource).saturating_sub(self.releasing[resource as usize].load(Ordering::Relaxed))
+    }
+
+    fn holders(&self) -> Vec<Arc<Holder>> {
         let mut holders = Vec::new();
         for registry in &self.registries {
             holders.extend(registry.lock().holders());
         }
+        holders
+    }
+
+    fn evict(&self, resource: Resource) {
+        let mut totals = self.totals.lock();
+        let limit = self.limits.total.of(resource);
+        if self.remaining(resource) <= limit {
+            return;
+        }
+
+        let holders = self.holders();
         // What evicted charges have added since is about to be freed too, and must not cost others their requests.
         for holder in holders.iter() {
             holder.update_releasing();
         }
-        let used = remaining();
+        let used = self.remaining(resource);
         if used <= limit {
             return;
         }
+
+        *totals = Default::default();
         let usages: Vec<_> = holders.iter().map(|holder| holder.usage(resource)).collect();
         let mut needed = used - limit + limit / BATCH_DIVISOR;
         for index in eviction::order(&usages, clock::coarse_ns()) {

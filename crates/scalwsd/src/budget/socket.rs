@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -57,6 +57,8 @@ struct Metered {
     memory: ConnectionMemory,
     /// The charge for the TLS handshake while it lasts, and otherwise 0.
     handshake_bytes: AtomicU64,
+    /// Whether the last measurement found data in the receive queue.
+    has_unread: AtomicBool,
 }
 
 impl MeteredStream {
@@ -70,7 +72,12 @@ impl MeteredStream {
 
     pub(crate) fn new(stream: TcpStream, charge: &Charge) -> MeteredStream {
         let memory = ConnectionMemory::new(charge);
-        let metered = Arc::new(Metered { stream: Mutex::new(stream), memory, handshake_bytes: AtomicU64::new(0) });
+        let metered = Arc::new(Metered {
+            stream: Mutex::new(stream),
+            memory,
+            handshake_bytes: AtomicU64::new(0),
+            has_unread: AtomicBool::new(false),
+        });
         charge.budget().sockets.new.lock().push(Arc::downgrade(&metered));
         MeteredStream(metered)
     }
@@ -88,6 +95,13 @@ impl MeteredStream {
         }
     }
 
+    /// Charges for the records that rustls holds until it can send them, and for their copy in the transcript.
+    fn record_write(&self, slices: &[IoSlice<'_>]) {
+        if self.0.handshake_bytes.load(Ordering::Relaxed) > 0 {
+            self.0.memory.grow(Part::Flight, 2 * slices.iter().map(|slice| slice.len() as u64).sum::<u64>());
+        }
+    }
+
     fn charge_handshake(&self, bytes: u64) {
         self.0.handshake_bytes.store(bytes, Ordering::Relaxed);
         self.0.memory.set(Part::Tls, bytes);
@@ -96,6 +110,7 @@ impl MeteredStream {
     /// Replaces the charge for the handshake with that for a session.
     pub(crate) fn end_handshake(&self) {
         self.0.handshake_bytes.store(0, Ordering::Relaxed);
+        self.0.memory.set(Part::Flight, 0);
         self.0.memory.set(Part::Tls, Cost::TLS_BYTES);
     }
 
@@ -133,13 +148,14 @@ impl Metered {
     fn measure(&self) -> u32 {
         // The lock is released before the resize, because an eviction may drop this socket.
         let (received, sending) = queue_memory(&self.stream.lock());
+        self.has_unread.store(received > 0, Ordering::Relaxed);
         self.memory.set(Part::Kernel, u64::from(received) + u64::from(sending));
         sending
     }
 
     /// Holds a charge until the send queue is empty. An eviction or a timeout resets the connection.
     async fn close_when_acknowledged(self: Arc<Self>) {
-        for part in [Part::Tls, Part::Http2, Part::Frames] {
+        for part in [Part::Tls, Part::Flight, Part::Http2, Part::Frames] {
             self.memory.set(part, 0);
         }
         let charge = self.memory.reserve(0).charge_closing_socket();
@@ -162,6 +178,10 @@ impl AsyncRead for MeteredStream {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut *self.lock()).poll_read(cx, buffer))?;
         self.record_read(buffer.filled().len() - before);
+        // A short read has emptied the queue, whose data would otherwise count twice until the next measurement.
+        if buffer.remaining() > 0 && self.0.has_unread.load(Ordering::Relaxed) {
+            self.0.measure();
+        }
         Poll::Ready(Ok(()))
     }
 }
@@ -176,6 +196,7 @@ impl AsyncWrite for MeteredStream {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.record_write(slices);
         Pin::new(&mut *self.lock()).poll_write_vectored(cx, slices)
     }
 

@@ -8,6 +8,7 @@ pub mod grpc;
 pub mod grpc_web;
 mod in_flight;
 mod local_response;
+mod long_lived;
 mod mirror;
 mod response;
 mod response_rewrite;
@@ -135,9 +136,10 @@ impl<'a> ForwardContext<'a> {
         };
         record.explain(error.to_string());
         let status = plan.destination.status_of(&error);
+        // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14), or the connection's memory is needed.
+        let closes = matches!(status.as_u16(), 408 | 413) || error.reason() == Reason::Overloaded;
         let close_if_needed = move |mut response: Response<ResponseBody>| {
-            // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14).
-            if matches!(status.as_u16(), 408 | 413) && version != Version::HTTP_2 {
+            if closes && version != Version::HTTP_2 {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             response
@@ -259,6 +261,10 @@ impl<'a> ForwardContext<'a> {
             SendError::new(Reason::NoBackend, status, "the selected backend is unavailable or has a fixed status")
         })?;
         self.charge.set_backend(pool.id);
+        if (plan.upgrade.is_some() || long_lived::is_upload(request)) && !self.charge.admits_long_lived() {
+            return Err(SendError::nearly_full());
+        }
+
         let options = self.forward.options();
         // The route may have enlarged the head, which is also held encoded. A step of the budget is one expanded byte.
         let copies = 2 + options.mirrors.len() as u64 + u64::from(plan.page.is_some());
@@ -303,7 +309,11 @@ impl<'a> ForwardContext<'a> {
             client,
             charge,
         };
-        attempts.run(request, record).await
+        let upstream = attempts.run(request, record).await?;
+        if long_lived::is_download(request.method(), &upstream.response) && !charge.admits_long_lived() {
+            return Err(SendError::nearly_full());
+        }
+        Ok(upstream)
     }
 }
 

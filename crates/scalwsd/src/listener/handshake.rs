@@ -110,7 +110,6 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
 pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, mut accepted: Box<Accepted>) {
     let handshake = async {
         poll_fn(|cx| socket.lock().poll_peek(cx, &mut ReadBuf::new(&mut [0]))).await?;
-        socket.begin_handshake();
         // Boxed, so that the memory is held neither before the first byte nor after the handshake.
         let established = Box::pin(handshake(&proxy, socket, &accepted)).await?;
         established.tcp().end_handshake();
@@ -152,6 +151,9 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, mut accepted
 }
 
 async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted) -> io::Result<Established> {
+    let _turn = accepted.charge.handshake_turn().await;
+    socket.begin_handshake();
+
     let (hello, taken) = client_hello::read(&mut socket).await.inspect_err(|error| {
         // Health checks disconnect without sending anything, which is another kind of error.
         if error.kind() == io::ErrorKind::Other {

@@ -111,6 +111,10 @@ impl Stream {
         let charge = &accepted.charge;
         charge.begin_request(accepted.client.ip());
         charge.set_backend(self.backend.pool.id);
+        if !charge.admits_long_lived() {
+            return self.fail(&SendError::nearly_full());
+        }
+
         let _state = charge.reserve(Cost::REQUEST_BYTES);
         let _member_socket = proxy.budget.pin(Cost::DESCRIPTOR);
         proxy.budget.pace().await;

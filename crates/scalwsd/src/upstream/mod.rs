@@ -38,7 +38,7 @@ use hyper::body::Body;
 use router::Reason;
 use tokio::time::Instant;
 
-use crate::budget::{BackendId, Budget, Cost, EVICTED};
+use crate::budget::{BackendId, Budget, Cost, EVICTED, NEARLY_FULL};
 use crate::protocol::body::{Account, RequestBody, ResponseBody};
 use crate::protocol::headers::{excess_memory, request_memory};
 pub use balancing::Strategy;
@@ -107,6 +107,11 @@ impl SendError {
 
     pub(crate) fn evicted() -> SendError {
         SendError::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, EVICTED)
+    }
+
+    /// The request would be long-lived, and the budget is nearly full.
+    pub(crate) fn nearly_full() -> SendError {
+        SendError::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, NEARLY_FULL)
     }
 
     fn timed_out(why: impl Into<String>) -> SendError {

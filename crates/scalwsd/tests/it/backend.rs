@@ -64,7 +64,7 @@ impl Backend {
 }
 
 /// `/hang` never responds, `/gate` waits for a permit, `/stream` waits for one between two chunks, and `/trailers` and
-/// `/grpc` add trailers. Other paths echo the request.
+/// `/grpc` add trailers. Other paths echo the request. `/sink` is like `/gate`, but leaves out the body.
 async fn response(name: &str, request: Request<Incoming>, gate: Arc<Semaphore>) -> Result<Response<Body>, Infallible> {
     let (head, body) = request.into_parts();
     let path = head.uri.path().to_owned();
@@ -88,7 +88,7 @@ async fn response(name: &str, request: Request<Incoming>, gate: Arc<Semaphore>) 
             }
         }
         other => {
-            if other == "/gate" {
+            if other == "/gate" || other == "/sink" {
                 gate.acquire().await.unwrap().forget();
             }
             let collected = body.collect().await.unwrap();
@@ -101,7 +101,8 @@ async fn response(name: &str, request: Request<Incoming>, gate: Arc<Semaphore>) 
                 "target": head.uri.to_string(),
                 "authority": head.uri.authority().map(ToString::to_string),
                 "headers": headers,
-                "body": String::from_utf8_lossy(&body),
+                "body": (other != "/sink").then(|| String::from_utf8_lossy(&body)),
+                "length": body.len(),
                 "trailers": trailers,
             });
             send.send(text(echo.to_string())).await.unwrap();

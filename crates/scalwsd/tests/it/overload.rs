@@ -10,8 +10,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::backend::{Backend, read_head, responding, scripted};
-use crate::client::{H2, connect, connect_from, get, read_reply, send, until, within};
-use crate::fixture::{Fixture, act, fragment, host, pool, pool_name, pool_named};
+use crate::client::{H2, Tls, connect, connect_from, get, read_reply, send, until, within};
+use crate::fixture::{Fixture, act, certificate, fragment, host, pool, pool_name, pool_named, terminate};
 
 pub(crate) const MIB: u64 = 1 << 20;
 pub(crate) const MEMORY: &str = "budget_used{resource=\"memory_bytes\"}";
@@ -26,7 +26,7 @@ const ACK: u8 = 1;
 pub(crate) const END_STREAM: u8 = 1;
 pub(crate) const END_HEADERS: u8 = 4;
 
-fn refusals(fixture: &Fixture, reason: &str) -> u64 {
+pub(crate) fn refusals(fixture: &Fixture, reason: &str) -> u64 {
     fixture.metric(&format!("overload_refusals_total{{reason=\"{reason}\"}}"))
 }
 
@@ -246,7 +246,8 @@ async fn tunnels_of_the_heaviest_client_are_closed() {
     fixture.serve("a.example", &[&address], |_| {}).await;
     let upgrade = "GET / HTTP/1.1\r\nHost: a.example\r\nConnection: upgrade\r\nUpgrade: tcp\r\n\r\n";
     let mut tunnels = Vec::new();
-    for client in [1].into_iter().chain([2; 30]) {
+    // 19 tunnels fit.
+    for client in [1].into_iter().chain([2; 18]).chain(3..8) {
         tunnels.push(connect_from(client, fixture.http).await);
         assert_eq!(send(tunnels.last_mut().unwrap(), upgrade).await.status, 101);
     }
@@ -642,4 +643,20 @@ async fn a_tls_handshake_is_charged_for_what_its_client_has_sent() {
     let mut client = connect(fixture.https).await;
     client.write_all(&records.collect::<Vec<_>>()).await.unwrap();
     until(|| fixture.metric(MEMORY) >= 128 << 10).await;
+}
+
+#[tokio::test]
+async fn a_tls_handshake_is_charged_for_a_certificate_chain_that_its_client_does_not_read() {
+    let mut fixture = Fixture::new().await;
+    let made = rcgen::generate_simple_self_signed(["a.example".to_owned()]).unwrap();
+    let key = fixture.write_key(&made.signing_key.serialize_pem());
+    let chain = certificate("a", &made.cert.pem().repeat(1_500), key);
+    assert_eq!(fixture.commit([chain, host(fixture.https, "a.example", terminate(&["a"]))]).await.not_live, []);
+
+    let config = std::sync::Arc::new(Tls::default().config());
+    let mut hello = Vec::new();
+    rustls::ClientConnection::new(config, "a.example".try_into().unwrap()).unwrap().write_tls(&mut hello).unwrap();
+    let mut client = connect(fixture.https).await;
+    client.write_all(&hello).await.unwrap();
+    until(|| fixture.metric(MEMORY) >= 1_500 * made.cert.der().len() as u64).await;
 }

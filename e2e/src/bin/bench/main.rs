@@ -26,8 +26,8 @@ use clap::{Parser, Subcommand};
 struct Cli {
     #[command(subcommand)]
     what: What,
-    /// Compare with the release binaries of another commit in this directory. `proxy` and `overload` also accept the
-    /// path of a scalwsd
+    /// Compare with the release binaries of another commit in this directory. `proxy`, `overload` and `capacity` also
+    /// accept the path of a scalwsd
     #[arg(long, global = true, value_name = "DIR")]
     baseline: Option<PathBuf>,
     /// How often --baseline runs the whole benchmark with each set of binaries, in turn; use it with `--rounds 1`
@@ -44,6 +44,8 @@ enum What {
     Proxy(proxy::Options),
     /// Measure one namespace's latency while another overloads the proxy, compared with nginx
     Overload(proxy::overload::Options),
+    /// Count the WebSockets, event streams, downloads and uploads that fit a memory limit, compared with nginx
+    Capacity(proxy::capacity::Options),
     /// Measure the time from a manifest change to the first request that sees it
     Route(route::Options),
     /// Measure the incremental translation of one change
@@ -89,7 +91,7 @@ fn main() -> anyhow::Result<()> {
     }
     match (&what, &baseline) {
         // These alternate between the binaries themselves.
-        (What::Proxy(_) | What::Overload(_), _) | (_, None) => {}
+        (What::Proxy(_) | What::Overload(_) | What::Capacity(_), _) | (_, None) => {}
         (What::Cluster(options), _) if options.is_cold_start() => {}
         (What::Translate(_) | What::Counts(_), _) => {
             bail!("--baseline does not apply: this benchmark starts no binary")
@@ -99,6 +101,7 @@ fn main() -> anyhow::Result<()> {
     match what {
         What::Proxy(mut options) => proxy::run(&mut options, baseline.as_deref()),
         What::Overload(mut options) => proxy::overload::run(&mut options, baseline.as_deref()),
+        What::Capacity(options) => proxy::capacity::run(&options, baseline.as_deref()),
         What::Route(options) => route::run(&options),
         What::Translate(options) => translation::run(&options),
         What::Push(mut options) => push::run(&mut options),

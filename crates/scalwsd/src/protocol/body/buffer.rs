@@ -17,8 +17,8 @@ use crate::budget::{Charge, Cost, QuotaShare};
 
 /// The maximum bytes of one request body in memory.
 pub(super) const MEMORY_MAX: usize = 1 << 20;
-/// The bytes of each body that are not charged to a quota. This is similar to what a request costs without a body.
-pub(crate) const FREE_BYTES: usize = 16 << 10;
+/// The bytes of each body that are not charged to a quota. It is the `client_body_buffer_size` of ingress-nginx.
+pub(crate) const FREE_BYTES: usize = 8 << 10;
 /// The minimum size of the first segment, so that tiny frames are not forwarded as tiny frames.
 const SEGMENT_MIN: usize = 256;
 /// Files are charged in multiples of this size, which also limits their number.

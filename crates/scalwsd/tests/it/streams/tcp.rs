@@ -142,13 +142,14 @@ async fn a_full_budget_closes_the_oldest_streams_of_the_heaviest_client() {
     // 40 descriptors are for traffic, and a stream takes two.
     let mut fixture = Fixture::with_limits(1 << 30, 80).await;
     let (route, mut streams) = (serve(&mut fixture, "a").await, Vec::new());
-    for client in [1].into_iter().chain([2; 30]).chain([3]) {
+    // 19 streams fit.
+    for (number, client) in [1].into_iter().chain([2; 30]).chain(3..8).enumerate() {
         let mut stream = connect_from(client, route.listener.port).await;
-        assert_eq!(read(&mut stream).await, Some('a'));
+        assert_eq!(read(&mut stream).await, (!(19..=30).contains(&number)).then_some('a'), "{number}");
         streams.push(stream);
     }
     assert_eq!(read(&mut streams[1]).await, None);
-    for kept in [0, 30, 31] {
+    for kept in [0, 18, 31, 35] {
         assert!(echoes(&mut streams[kept]).await, "{kept}");
     }
 }

@@ -1,7 +1,9 @@
 //! `bench proxy` compares the CPU time, latency and connection memory of `scalwsd` with those of nginx and HAProxy.
 
+pub(crate) mod capacity;
 mod client;
 mod generators;
+mod memory_limit;
 pub(crate) mod overload;
 mod servers;
 
@@ -64,7 +66,7 @@ enum Row {
 #[derive(Args)]
 #[command(after_help = "\
 Each proxy runs on CPU 0, and the load and the backend on CPU 1. Where `cores` is well below 1 in a saturated row, CPU 1 is
-the limit. scalwsd gets its configuration from Ingresses without annotations, through `scalwsctl up`.
+the limit. scalwsd gets its configuration from Ingresses, through `scalwsctl up`.
 
 A paced row sends one request every 1/RATE seconds, on 64 connections in turn. A request that cannot be sent in its interval
 is skipped, so there are no bursts, and `requests/s` shows how many were sent. The other rows use wrk and h2load.
@@ -200,7 +202,7 @@ impl Bench<'_> {
     /// Returns the figures by round and proxy.
     fn measure(&self, row: Row) -> Result<Vec<Vec<Figures>>> {
         let hosts = if row == Row::Hosts { self.options.hosts.max(1) } else { 1 };
-        let setup = Setup { backend: &self.backend, hosts, access_log: row == Row::AccessLog };
+        let setup = Setup { backend: self.backend.ports, hosts, access_log: row == Row::AccessLog, limit: None };
         let (mut servers, mut rounds) = (Vec::new(), Vec::new());
         for round in 0..usize::from(self.options.rounds) {
             // A process would reuse the memory of the previous round's connections.
@@ -299,7 +301,7 @@ impl Bench<'_> {
 
     /// Returns the number of connections that the backend has accepted.
     fn backend_connections(&self) -> Result<usize> {
-        let status = self.runtime.block_on(http_client::get(self.backend.http, "backend", "/status"))?.body;
+        let status = self.runtime.block_on(http_client::get(self.backend.ports.http, "backend", "/status"))?.body;
         let accepted = str::from_utf8(&status)?.lines().nth(2).and_then(|line| line.split_whitespace().next());
         Ok(accepted.context("no counters in the backend's status")?.parse()?)
     }

@@ -61,7 +61,7 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
     usage::bind_this_thread(Some(LOAD_CPU.parse()?));
     let _competitors = servers::compete_with_proxies(COMPETITORS)?;
     let backend = Backend::start()?;
-    let setup = Setup { backend: &backend, hosts: 1, access_log: false };
+    let setup = Setup { backend: backend.ports, hosts: 1, access_log: false, limit: None };
 
     let mut capacities = Vec::new();
     for (name, proxy) in &proxies {

@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
+use e2e::http_client;
 use e2e::machine::programs::Programs;
 use e2e::process::{self, ChildGuard, Up, tail};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::until;
 
+use super::memory_limit::MemoryLimit;
 use crate::push::LIMIT;
 
 /// The first of the hosts `app-N.test`, which are in the namespace `apps`. The hosts with TLS are in `default`.
@@ -82,8 +84,20 @@ fn spawn(command: &mut Command, dir: &Path, port: u16) -> Result<ChildGuard> {
     Ok(child)
 }
 
+/// Returns the start of a shell command that executes a program on `cpu`, and within `limit`.
+fn exec_on(cpu: &str, limit: Option<&MemoryLimit>) -> String {
+    format!("{}\nexec taskset -c {cpu}", limit.map(MemoryLimit::enter_command).unwrap_or_default())
+}
+
 /// Starts nginx as a single process on `cpu`, with `http` as its `http` block.
-fn nginx(cpu: &str, dir: &Path, modules: &str, http: &str, port: u16) -> Result<ChildGuard> {
+fn nginx(
+    cpu: &str,
+    limit: Option<&MemoryLimit>,
+    dir: &Path,
+    modules: &str,
+    http: &str,
+    port: u16,
+) -> Result<ChildGuard> {
     let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path {it};"));
     let config = format!(
         "{modules} daemon off; master_process off; pid nginx.pid; events {{ worker_connections 16384; }}
@@ -91,15 +105,21 @@ fn nginx(cpu: &str, dir: &Path, modules: &str, http: &str, port: u16) -> Result<
         temporary.concat()
     );
     fs::write(dir.join("nginx.conf"), config)?;
-    let mut nginx = Command::new("taskset");
-    nginx.args(["-c", cpu]).arg(installed("nginx", "nginx-light")?);
+    let mut nginx = Command::new("sh");
+    nginx.args(["-c", &format!("{} \"$@\"", exec_on(cpu, limit)), "sh"]).arg(installed("nginx", "nginx-light")?);
     spawn(nginx.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir), dir, port)
+}
+
+/// Where the backend listens.
+#[derive(Clone, Copy)]
+pub(super) struct BackendPorts {
+    pub(super) http: u16,
+    pub(super) grpc: u16,
 }
 
 /// The backend of all proxies, which is nginx.
 pub(super) struct Backend {
-    pub(super) http: u16,
-    grpc: u16,
+    pub(super) ports: BackendPorts,
     _process: ChildGuard,
     _dir: TempDir,
 }
@@ -126,8 +146,8 @@ impl Backend {
                 location / {{ echo_read_request_body; echo_request_body; }}
             }}"
         );
-        let process = nginx(LOAD_CPU, dir.path(), &format!("load_module {ECHO_MODULE};"), &config, grpc)?;
-        Ok(Backend { http, grpc, _process: process, _dir: dir })
+        let process = nginx(LOAD_CPU, None, dir.path(), &format!("load_module {ECHO_MODULE};"), &config, grpc)?;
+        Ok(Backend { ports: BackendPorts { http, grpc }, _process: process, _dir: dir })
     }
 }
 
@@ -149,10 +169,12 @@ impl Proxy {
 
 /// What all proxies of a row are configured with.
 pub(super) struct Setup<'a> {
-    pub(super) backend: &'a Backend,
+    pub(super) backend: BackendPorts,
     /// The number of plain HTTP hosts, which share one backend.
     pub(super) hosts: usize,
     pub(super) access_log: bool,
+    /// With a limit, nginx saves memory as ingress-nginx does. Otherwise it has the buffers that make it fastest.
+    pub(super) limit: Option<&'a MemoryLimit>,
 }
 
 /// A running proxy, stopped on drop.
@@ -186,7 +208,7 @@ impl Server {
         let pid = match proxy {
             Proxy::Nginx => {
                 let config = setup.nginx(http, https);
-                process.insert(nginx(PROXY_CPU, dir.path(), "", &config, https)?).0.id()
+                process.insert(nginx(PROXY_CPU, setup.limit, dir.path(), "", &config, https)?).0.id()
             }
             Proxy::Haproxy => process.insert(setup.start_haproxy(dir.path(), http, https)?).0.id(),
             Proxy::Scalwsd(binary) => {
@@ -197,6 +219,12 @@ impl Server {
             }
         };
         Ok(Server { pid, http, https, certificate: pair.cert, up, _process: process, dir })
+    }
+
+    /// Returns the bytes that `scalwsd` has charged to its budget, and 0 for another proxy.
+    pub(super) async fn budget_used(&self) -> Result<f64> {
+        let Some((up, _)) = &self.up else { return Ok(0.0) };
+        http_client::metric(&up.file().runtime_dir.join("r0/admin.sock"), "scalwsd_budget_used", "memory_bytes").await
     }
 
     pub(super) fn has_access_log(&self) -> bool {
@@ -220,7 +248,14 @@ impl Setup<'_> {
         let tls = format!(
             "listen 127.0.0.1:{https} ssl http2; ssl_certificate tls.pem; ssl_certificate_key tls.pem; add_header {HSTS};"
         );
-        // With its default buffers, large bodies would go through a temporary file.
+        let buffers = if self.limit.is_some() {
+            r#"proxy_buffering off; proxy_buffer_size 4k; client_body_buffer_size 8k; ssl_buffer_size 4k;
+            client_max_body_size 0; map $http_upgrade $option { default upgrade; "" ""; }
+            proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $option;"#
+        } else {
+            // With its default buffers, large bodies would go through a temporary file.
+            r#"proxy_buffers 8 32k; proxy_max_temp_file_size 0; client_body_buffer_size 2m; proxy_set_header Connection "";"#
+        };
         format!(
             r#"log_format json escape=json '{{"time":"$time_iso8601","client":"$remote_addr","port":$server_port,'
                 '"protocol":"$server_protocol","method":"$request_method","host":"$host","target":"$request_uri",'
@@ -228,8 +263,8 @@ impl Setup<'_> {
                 '"upstream":"$upstream_response_time","id":"$request_id","member":"$upstream_addr","agent":"$http_user_agent"}}';
             access_log {log}; ssl_protocols TLSv1.2 TLSv1.3;
             server_names_hash_max_size 262144; server_names_hash_bucket_size 128;
-            proxy_http_version 1.1; proxy_buffers 8 32k; proxy_max_temp_file_size 0; client_body_buffer_size 2m;
-            proxy_set_header Host $http_host; proxy_set_header Connection ""; {headers}
+            proxy_http_version 1.1; proxy_read_timeout 3600; {buffers}
+            proxy_set_header Host $http_host; {headers}
             upstream web {{ server 127.0.0.1:{web}; keepalive 320; keepalive_requests 1000000000; }}
             upstream apps {{ server 127.0.0.1:{web}; keepalive 320; keepalive_requests 1000000000; }}
             upstream grpc {{ server 127.0.0.1:{grpc}; keepalive 320; keepalive_requests 1000000000; }}
@@ -284,7 +319,7 @@ impl Setup<'_> {
                 "settings": { "tenancy": { "budget": { "namespaceBytes": 1 << 30 } } },
             },
         }));
-        let Backend { http, grpc, .. } = self.backend;
+        let BackendPorts { http, grpc } = self.backend;
         for (namespace, name, port) in [("apps", "web", http), ("default", "web", http), ("default", "grpc", grpc)] {
             let labels = json!({ "kubernetes.io/service-name": name });
             let metadata = json!({ "namespace": namespace, "name": name, "labels": labels });
@@ -305,7 +340,7 @@ impl Setup<'_> {
         let log = if self.access_log { dir.join("access.log") } else { "off".into() };
         let (binary, log) = (binary.display(), log.display());
         let programs = Programs::new(&[
-            ("scalwsd", &format!("exec taskset -c {PROXY_CPU} '{binary}' \"$@\" --access-log '{log}'")),
+            ("scalwsd", &format!("{} '{binary}' \"$@\" --access-log '{log}'", exec_on(PROXY_CPU, self.limit))),
             ("scalws-controller", "set -- \"$@\" --allow-loopback-endpoints"),
         ])?;
         let options =
@@ -330,6 +365,11 @@ fn ingress(host: &str) -> Value {
         ingress["spec"]["tls"] = json!([{ "hosts": [host], "secretName": "tls" }]);
     } else {
         ingress["metadata"]["namespace"] = "apps".into();
+    }
+    if host == TLS_HOST {
+        ingress["metadata"]["annotations"] = json!({
+            "nginx.ingress.kubernetes.io/proxy-body-size": "0", "nginx.ingress.kubernetes.io/proxy-read-timeout": "3600",
+        });
     }
     if host == GRPC_HOST {
         ingress["metadata"]["annotations"] = json!({ "nginx.ingress.kubernetes.io/backend-protocol": "GRPC" });

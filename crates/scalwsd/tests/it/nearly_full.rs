@@ -1,0 +1,150 @@
+//! Tests that a nearly full proxy slows and refuses new work instead of ending established work.
+
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::backend::{read_head, scripted};
+use crate::client::{Tls, connect, connect_from, get, until, within};
+use crate::fixture::Fixture;
+use crate::overload::{MEMORY, MIB, evictions, refusals};
+
+const UPGRADE: &str = "Connection: upgrade\r\nUpgrade: tcp\r\n";
+
+/// The request line and the further fields of a request that stays open.
+type LongLived = (&'static str, &'static str);
+const TUNNEL: LongLived = ("GET /tunnel", UPGRADE);
+const KINDS: [LongLived; 4] = [
+    TUNNEL,
+    ("GET /events", ""),
+    ("GET /download", ""),
+    ("POST /upload", "Content-Length: 1048576\r\nExpect: 100-continue\r\n"),
+];
+
+/// Serves `a.example` and `b.example` from two Services, which end no response except that to `/`.
+async fn two_sites(memory: u64, descriptors: u64) -> Fixture {
+    let mut fixture = Fixture::with_limits(memory, descriptors).await;
+    let (address, _) = scripted(|_, mut stream| async move {
+        let response = match read_head(&mut stream).await.split(' ').nth(1) {
+            Some("/tunnel") => format!("HTTP/1.1 101 OK\r\n{UPGRADE}\r\n"),
+            Some("/events") => "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream; charset=utf-8\r\n\r\n".to_owned(),
+            Some("/download") => "HTTP/1.1 200 OK\r\nContent-Length: 1048576\r\n\r\n".to_owned(),
+            Some("/upload") => String::new(),
+            _ => "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n".to_owned(),
+        };
+        let _closed = stream.write_all(response.as_bytes()).await;
+        let _closed = stream.read_u8().await;
+    })
+    .await;
+    for domain in ["a.example", "b.example"] {
+        fixture.serve(domain, &[&address], |forward| forward.options.body_bytes = Some(0)).await;
+    }
+    fixture
+}
+
+/// Returns the connection from `127.0.0.{client}`, or `None` if it got 503 and was closed.
+async fn open(fixture: &Fixture, client: u8, host: &str, (line, fields): LongLived) -> Option<TcpStream> {
+    let mut stream = connect_from(client, fixture.http).await;
+    stream.write_all(format!("{line} HTTP/1.1\r\nHost: {host}\r\n{fields}\r\n").as_bytes()).await.unwrap();
+    let head = within(read_head(&mut stream)).await;
+    if head.starts_with("HTTP/1.1 503") {
+        assert!(head.to_lowercase().contains("connection: close"), "{head}");
+        return None;
+    }
+    assert!(["100", "101", "200"].contains(&head.split(' ').nth(1).unwrap_or_default()), "{head}");
+    Some(stream)
+}
+
+/// Opens connections to `a.example` until one is refused. `client` maps their number to a client.
+async fn fill(fixture: &Fixture, kind: LongLived, client: fn(u8) -> u8) -> Vec<TcpStream> {
+    let mut streams = Vec::new();
+    for number in 1..=u8::MAX {
+        let Some(stream) = open(fixture, client(number), "a.example", kind).await else { return streams };
+        streams.push(stream);
+    }
+    panic!("none was refused: {kind:?}, {} evictions, {} bytes", evictions(fixture), fixture.metric(MEMORY));
+}
+
+fn is_open(stream: &TcpStream) -> bool {
+    stream.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+}
+
+#[tokio::test]
+async fn a_full_site_refuses_long_lived_requests_keeps_those_it_has_serves_short_ones_and_recovers() {
+    let clients: [fn(u8) -> u8; 2] = [|number| number, |_| 1];
+    for (kind, client) in KINDS.into_iter().flat_map(|kind| clients.map(|client| (kind, client))) {
+        for (memory, descriptors) in [(4 * MIB, 1_000), (1024 * MIB, 200)] {
+            let case = format!("{kind:?}, client {}, {descriptors} descriptors", client(2));
+            let fixture = two_sites(memory, descriptors).await;
+            let mut streams = fill(&fixture, kind, client).await;
+            assert!(streams.len() >= 70, "{case}: {}", streams.len());
+
+            for number in 200..220 {
+                streams.extend(open(&fixture, client(number), "a.example", kind).await);
+                assert_eq!(get(fixture.http, "a.example", "/").await.status, 200, "{case}");
+                until(|| fixture.worker.proxy.connections.count() <= streams.len() + 1).await;
+            }
+            assert!(refusals(&fixture, "nearly_full") >= 18, "{case}");
+            assert_eq!(evictions(&fixture), 0, "{case}");
+            assert!(streams.iter().all(is_open), "{case}");
+
+            streams.truncate(streams.len() - 5);
+            until(|| fixture.worker.proxy.connections.count() == streams.len()).await;
+            assert!(open(&fixture, client(250), "a.example", kind).await.is_some(), "{case}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_full_proxy_admits_a_client_or_backend_below_its_share_at_the_expense_of_the_heaviest() {
+    type Client = fn(u8) -> u8;
+    let cases: [(&str, Client, Client, &str); 3] = [
+        ("another client", |_| 2, |_| 1, "a.example"),
+        ("another backend", |number| number, |number| 200 + number, "b.example"),
+        ("another backend behind a load balancer", |_| 1, |_| 1, "b.example"),
+    ];
+    for (name, heavy_client, light_client, light_host) in cases {
+        let fixture = two_sites(4 * MIB, 1_000).await;
+        let heavy = fill(&fixture, TUNNEL, heavy_client).await;
+
+        let mut light = Vec::new();
+        for number in 0..30 {
+            light.push(open(&fixture, light_client(number), light_host, TUNNEL).await.expect(name));
+        }
+        let has_made_room = async || heavy.iter().filter(|stream| !is_open(stream)).count() >= 20;
+        testkit::until_async(Duration::from_secs(20), name, has_made_room).await;
+        assert!(light.iter().all(is_open), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_wave_of_handshakes_waits_and_ends_no_tunnel() {
+    let fixture = two_sites(64 * MIB, 10_000).await;
+    let _others = fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(29 * MIB);
+    let tunnels = fill(&fixture, TUNNEL, |number| number).await;
+
+    // At once, these handshakes would take twice the 2 MiB that are left.
+    let handshake = async || Tls::default().connect(fixture.https, Some("a.example")).await.map(drop);
+    futures_util::future::try_join_all((0..150).map(|_| handshake())).await.unwrap();
+    assert_eq!(evictions(&fixture), 0);
+    assert!(tunnels.iter().all(is_open));
+}
+
+#[tokio::test]
+async fn stalled_handshakes_that_hold_every_turn_fail_no_other() {
+    let fixture = two_sites(64 * MIB, 10_000).await;
+    let _others = fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(30 * MIB + 1);
+
+    // One client has ten turns.
+    let mut stalled = Vec::new();
+    for _ in 0..20 {
+        stalled.push(connect(fixture.https).await);
+        stalled.last_mut().unwrap().write_all(b"\x16\x03\x01").await.unwrap();
+    }
+    until(|| fixture.metric(MEMORY) >= 30 * MIB + (20 * 4 + 10 * 24) * 1024).await;
+
+    Tls::default().connect(fixture.https, Some("a.example")).await.unwrap();
+    assert!(stalled.iter().all(is_open));
+}
