@@ -37,7 +37,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           packages: release
-      - run: cargo xtask release --registry "ghcr.io/${GITHUB_REPOSITORY,,}"
+      - run: cargo xtask release --pgo --registry "ghcr.io/${GITHUB_REPOSITORY,,}"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: ${{ matrix.architecture }}

@@ -21,14 +21,29 @@ pub(crate) enum Profile {
     Dist,
 }
 
+impl Profile {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Profile::Dev => "dev",
+            Profile::Release => "release",
+            Profile::Dist => "dist",
+        }
+    }
+
+    /// Returns the name of its directory in `target`.
+    pub(crate) fn directory(self) -> &'static str {
+        if matches!(self, Profile::Dev) { "debug" } else { self.name() }
+    }
+}
+
 /// Builds the binaries and returns their directory.
 pub(crate) fn build(profile: Profile) -> Result<PathBuf> {
-    let (flag, directory) = match profile {
-        // `--workspace` selects the same features as the tests do, so nothing is compiled twice.
-        Profile::Dev => ("--workspace", "debug"),
-        Profile::Release => ("--release", "release"),
-        Profile::Dist => ("--profile=dist", "dist"),
-    };
-    command::succeed(cargo(["build", flag].into_iter().chain(NAMES.iter().flat_map(|name| ["--bin", name]))))?;
-    Ok(repository::target().join(directory))
+    let mut build = cargo(["build", "--profile", profile.name()]);
+    build.args(NAMES.iter().flat_map(|name| ["--bin", name]));
+    if matches!(profile, Profile::Dev) {
+        // This selects the same features as the tests do, so nothing is compiled twice.
+        build.arg("--workspace");
+    }
+    command::succeed(build)?;
+    Ok(repository::target().join(profile.directory()))
 }

@@ -5,6 +5,7 @@ mod context;
 mod crates;
 mod files;
 pub(crate) mod images;
+mod pgo;
 pub(crate) mod publish;
 mod sbom;
 mod system;
@@ -30,7 +31,7 @@ const COMPLETIONS: [(&str, &str); 3] = [("bash", "scalwsctl.bash"), ("zsh", "_sc
 
 #[derive(Args)]
 #[command(after_help = "Examples:
-  cargo xtask release --registry registry.example.com/scalws
+  cargo xtask release --pgo --registry registry.example.com/scalws
   cargo xtask release --dev           from the debug build, to try the packaging
 
 Writes three OCI archives, both charts, crds.yaml, install.yaml, a scalwsctl archive with shell completions, a
@@ -51,6 +52,9 @@ pub(crate) struct Options {
     /// Package the binaries in this directory, which must be built from this tree, instead of building them
     #[arg(long, value_name = "DIR")]
     binaries: Option<PathBuf>,
+    /// Build scalwsd twice more, with profile-guided optimization. Needs two CPUs and the packages of `.ci/install release`
+    #[arg(long)]
+    pgo: bool,
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -68,7 +72,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let output = empty_output(options.output.as_deref(), "release-artifacts")?;
 
     let profile = if options.dev { binaries::Profile::Dev } else { binaries::Profile::Dist };
-    let binaries = options.binaries.clone().map_or_else(|| binaries::build(profile), Ok)?;
+    let mut binaries = options.binaries.clone().map_or_else(|| binaries::build(profile), Ok)?;
+    if options.pgo {
+        binaries = pgo::optimize(profile, &std::path::absolute(binaries)?)?;
+    }
     if !options.dev {
         binaries::NAMES.iter().try_for_each(|name| refuse_test_hooks(&binaries.join(name)))?;
     }

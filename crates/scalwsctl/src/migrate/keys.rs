@@ -205,7 +205,13 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         "--shutdown-grace-period --post-shutdown-grace-period worker-shutdown-timeout",
         None,
         Differs,
-        "a terminating proxy drains as the chart value fleet.drain says",
+        "a terminating proxy drains for the chart's fleet.drain.timeoutSeconds, 30 by default",
+    ),
+    (
+        "max-worker-connections",
+        None,
+        Differs,
+        "the memory limit of a proxy decides how many connections it holds; see docs/guides/production.md",
     ),
     (
         "upstream-keepalive-connections upstream-keepalive-time upstream-keepalive-requests",
@@ -241,7 +247,7 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         "only affects how the ingress-nginx process runs",
     ),
     (
-        "worker-processes worker-cpu-affinity max-worker-connections max-worker-open-files enable-serial-reloads \
+        "worker-processes worker-cpu-affinity max-worker-open-files enable-serial-reloads \
          map-hash-bucket-size server-name-hash-max-size server-name-hash-bucket-size proxy-headers-hash-max-size \
          proxy-headers-hash-bucket-size variables-hash-max-size variables-hash-bucket-size lua-shared-dicts reuse-port \
          enable-multi-accept enable-aio-write ssl-session-cache ssl-session-cache-size ssl-session-tickets \

@@ -128,7 +128,7 @@ impl Holder {
     pub(super) fn usage(&self, resource: Resource) -> Usage {
         let State { activity, since_ns, client, .. } = *self.state.lock();
         let amount = if self.is_evicted.load(Ordering::Relaxed) { 0 } else { self.frees(activity).of(resource) };
-        Usage { amount, activity, since_ns, client }
+        Usage { amount, activity, since_ns, client, namespace: self.namespace.load(Ordering::Relaxed) }
     }
 
     fn set_releasing(&self, state: &mut State) {
@@ -226,7 +226,7 @@ impl Charge {
         self.holder.namespace.store(backend.namespace, Ordering::Relaxed);
     }
 
-    /// Attributes the CPU time of this HTTP/2 connection to the namespace of one of its streams, if that has a backend.
+    /// Attributes this HTTP/2 connection to the namespace of one of its streams, if that has a backend.
     pub(crate) fn copy_namespace(&self, stream: &Charge) {
         if let namespace @ 1.. = stream.holder.namespace.load(Ordering::Relaxed) {
             self.holder.namespace.store(namespace, Ordering::Relaxed);

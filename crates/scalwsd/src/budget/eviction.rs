@@ -51,7 +51,7 @@ pub(super) enum Activity {
     Request(Option<BackendId>),
     /// A request whose backend has begun to respond, or a tunnel or TCP stream that is connected.
     Responding(BackendId),
-    /// An HTTP/2 connection with open streams, which have their own charges.
+    /// An HTTP/2 connection with open streams, which have their own charges. It counts for the namespace of the last.
     Multiplexing,
     /// Not evictable.
     Pinned,
@@ -66,6 +66,8 @@ pub(super) struct Usage {
     /// When the activity began.
     pub(super) since_ns: u64,
     pub(super) client: Option<IpAddr>,
+    /// The namespace of the last request with a backend, or 0.
+    pub(super) namespace: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -89,7 +91,8 @@ impl Usage {
 
     /// Returns the amount that counts for `user`, in fractions of [`RESPONDING_DIVISOR`].
     fn weight(&self, user: User) -> u64 {
-        let is_in_progress = matches!(self.activity, Activity::Responding(_)) && self.amount < STALLED_BYTES;
+        let is_in_progress =
+            matches!(self.activity, Activity::Responding(_) | Activity::Multiplexing) && self.amount < STALLED_BYTES;
         if is_in_progress && !matches!(user, User::Client(_)) { self.amount } else { self.amount * RESPONDING_DIVISOR }
     }
 
@@ -101,72 +104,85 @@ impl Usage {
             }
             Activity::Request(None) | Activity::Idle => [client, Some(User::Unrouted), None],
             Activity::Multiplexing if self.amount >= STALLED_BYTES => [client, Some(User::Unrouted), None],
+            Activity::Multiplexing if self.namespace != 0 => [client, Some(User::Namespace(self.namespace)), None],
             Activity::Multiplexing | Activity::Pinned => [client, None, None],
         }
     }
 }
 
-/// What all users hold of one resource at one time.
+/// The weight of each user's work.
 #[derive(Debug)]
-pub(super) struct Totals {
-    pub(super) taken_ns: u64,
-    /// The amount of the idle connections that would be closed before any work is ended.
-    pub(super) expendable: u64,
-    weights: HashMap<User, u64>,
-    /// The work that would be ended first.
-    next: Option<Usage>,
-}
+struct Weights(HashMap<User, u64>);
 
-impl Totals {
-    pub(super) fn new(usages: &[Usage], now_ns: u64) -> Totals {
-        let evictable = usages.iter().filter(|usage| usage.is_evictable());
-        let (idle, busy): (Vec<&Usage>, Vec<_>) = evictable.partition(|usage| usage.is_expendable(now_ns));
-
+impl Weights {
+    fn new(usages: &[Usage], now_ns: u64) -> Weights {
         let mut weights = HashMap::new();
-        for usage in &busy {
+        for usage in usages.iter().filter(|usage| usage.is_evictable() && !usage.is_expendable(now_ns)) {
             for user in usage.users().into_iter().flatten() {
                 *weights.entry(user).or_default() += usage.weight(user);
             }
         }
-
-        let expendable = idle.iter().map(|usage| usage.amount).sum();
-        let mut totals = Totals { taken_ns: now_ns, expendable, weights, next: None };
-        totals.next = busy.into_iter().min_by_key(|usage| totals.rank(usage)).copied();
-        totals
+        Weights(weights)
     }
 
-    fn weight(&self, user: Option<User>) -> u64 {
-        user.and_then(|user| self.weights.get(&user).copied()).unwrap_or(0)
+    fn of(&self, user: Option<User>) -> u64 {
+        user.and_then(|user| self.0.get(&user).copied()).unwrap_or(0)
     }
 
-    /// Work with a lower rank is ended first.
-    fn rank(&self, usage: &Usage) -> ([Reverse<u64>; 3], u64) {
-        let mut weights = usage.users().map(|user| Reverse(self.weight(user)));
-        weights.sort_unstable();
-        (weights, usage.since_ns)
-    }
-
-    /// Returns whether the work that would be ended first has a client, namespace or backend that, even without that
-    /// work, holds `margin` more than its counterpart of `newcomer`.
-    pub(super) fn has_heavier_user(&self, newcomer: &Usage, margin: u64) -> bool {
-        let Some(next) = &self.next else { return false };
-        next.users().into_iter().zip(newcomer.users()).any(|(user, counterpart)| {
-            let remaining = user.map_or(0, |user| self.weight(Some(user)) - next.weight(user));
-            remaining > self.weight(counterpart) + margin * RESPONDING_DIVISOR
-        })
+    /// Returns the indices of the idle connections and of the work that can be evicted, each in the order of eviction.
+    fn order(&self, usages: &[Usage], now_ns: u64) -> [Vec<usize>; 2] {
+        let evictable = (0..usages.len()).filter(|at| usages[*at].is_evictable());
+        let (mut idle, mut busy): (Vec<_>, Vec<_>) = evictable.partition(|at| usages[*at].is_expendable(now_ns));
+        idle.sort_by_key(|at| usages[*at].since_ns);
+        busy.sort_by_cached_key(|at| {
+            let mut weights = usages[*at].users().map(|user| Reverse(self.of(user)));
+            weights.sort_unstable();
+            (weights, usages[*at].since_ns)
+        });
+        [idle, busy]
     }
 }
 
 /// Returns the indices of the charges that can be evicted, in the order of eviction.
 pub(super) fn order(usages: &[Usage], now_ns: u64) -> Vec<usize> {
-    let evictable = (0..usages.len()).filter(|at| usages[*at].is_evictable());
-    let (mut idle, mut busy): (Vec<_>, Vec<_>) = evictable.partition(|at| usages[*at].is_expendable(now_ns));
-    idle.sort_by_key(|at| usages[*at].since_ns);
+    Weights::new(usages, now_ns).order(usages, now_ns).concat()
+}
 
-    let totals = Totals::new(usages, now_ns);
-    busy.sort_by_cached_key(|at| totals.rank(&usages[*at]));
-    idle.append(&mut busy);
-    idle
+/// What the next eviction would free of one resource, and from whom.
+#[derive(Debug)]
+pub(super) struct Forecast {
+    pub(super) made_ns: u64,
+    /// The amount of the idle connections that would be closed before any work is ended.
+    pub(super) expendable: u64,
+    weights: Weights,
+    /// The last, and so the lightest, work that would be ended without those connections.
+    last_ended: Option<Usage>,
+}
+
+impl Forecast {
+    /// `batch` is the amount that an eviction frees.
+    pub(super) fn new(usages: &[Usage], batch: u64, now_ns: u64) -> Forecast {
+        let weights = Weights::new(usages, now_ns);
+        let [idle, busy] = weights.order(usages, now_ns);
+        let expendable = idle.iter().map(|at| usages[*at].amount).sum();
+
+        let mut freed = 0;
+        let last_ended = busy.iter().map(|at| usages[*at]).find(|usage| {
+            freed += usage.amount;
+            freed >= batch
+        });
+        Forecast { made_ns: now_ns, expendable, weights, last_ended }
+    }
+
+    /// Returns whether even the lightest work that would be ended has a client, namespace or backend that, without that
+    /// work, holds `margin` more than its counterpart of `newcomer`.
+    pub(super) fn ends_only_heavier_users(&self, newcomer: &Usage, margin: u64) -> bool {
+        let Some(ended) = &self.last_ended else { return false };
+        ended.users().into_iter().zip(newcomer.users()).any(|(user, counterpart)| {
+            let remaining = user.map_or(0, |user| self.weights.of(Some(user)) - ended.weight(user));
+            remaining > self.weights.of(counterpart) + margin * RESPONDING_DIVISOR
+        })
+    }
 }
 
 #[cfg(test)]
@@ -178,7 +194,7 @@ mod tests {
     const NOW: u64 = 10 * IDLE_GRACE_NS;
 
     fn usage(client: u32, activity: Activity, since_ns: u64) -> Usage {
-        Usage { amount: 1, activity, since_ns, client: Some(Ipv4Addr::from_bits(client).into()) }
+        Usage { amount: 1, activity, since_ns, client: Some(Ipv4Addr::from_bits(client).into()), namespace: 0 }
     }
 
     fn request(client: u32, namespace: &str, service: impl ToString) -> Usage {
@@ -201,20 +217,43 @@ mod tests {
     }
 
     #[test]
-    fn totals_count_old_idle_connections_as_expendable_and_never_as_work() {
+    fn a_forecast_counts_old_idle_connections_as_expendable_and_never_as_work() {
         let usages = [usage(1, Activity::Idle, 0), usage(1, Activity::Idle, 0), usage(2, Activity::Idle, NOW)];
-        let totals = Totals::new(&usages, NOW);
-        assert_eq!(totals.expendable, 2);
-        assert!(!totals.has_heavier_user(&request(3, "a", "a"), 0));
+        let forecast = Forecast::new(&usages, 1, NOW);
+        assert_eq!(forecast.expendable, 2);
+        assert!(!forecast.ends_only_heavier_users(&request(3, "a", "a"), 0));
     }
 
     #[test]
     fn a_client_is_heavier_than_a_newcomer_only_beyond_the_margin() {
         let usages: Vec<_> = [1, 1, 1, 2, 3].map(|client| request(client, "a", "a")).into();
-        let totals = Totals::new(&usages, NOW);
-        assert!(totals.has_heavier_user(&request(4, "a", "a"), 1));
-        assert!(!totals.has_heavier_user(&request(4, "a", "a"), 2));
-        assert!(!totals.has_heavier_user(&request(1, "a", "a"), 0));
+        let forecast = Forecast::new(&usages, 1, NOW);
+        assert!(forecast.ends_only_heavier_users(&request(4, "a", "a"), 1));
+        assert!(!forecast.ends_only_heavier_users(&request(4, "a", "a"), 2));
+        assert!(!forecast.ends_only_heavier_users(&request(1, "a", "a"), 0));
+    }
+
+    #[test]
+    fn heavier_clients_admit_a_newcomer_only_if_they_cover_the_whole_eviction() {
+        let usages: Vec<_> = [1, 1, 2, 2, 3, 4, 5].map(|client| request(client, "a", "a")).into();
+        for (batch, expected) in [(4, true), (5, false), (8, false)] {
+            let forecast = Forecast::new(&usages, batch, NOW);
+            assert_eq!(forecast.ends_only_heavier_users(&request(6, "a", "a"), 0), expected, "{batch}");
+        }
+    }
+
+    #[test]
+    fn http_2_connections_count_for_the_namespace_of_their_streams() {
+        let [a, b] = ["a", "b"].map(|name| BackendId::new(name, name));
+        let tunnels = (0..10).map(|client| Usage { amount: 34, ..usage(client, Activity::Responding(a), 0) });
+        let streams = (10..20).map(|client| Usage { amount: 14, ..usage(client, Activity::Responding(b), 0) });
+        let connections = (10..20).map(|client| Usage {
+            amount: 68,
+            namespace: b.namespace,
+            ..usage(client, Activity::Multiplexing, 0)
+        });
+        let usages: Vec<_> = tunnels.chain(streams).chain(connections).collect();
+        assert_eq!(order(&usages, NOW), (10..30).chain(0..10).collect::<Vec<_>>());
     }
 
     #[test]

@@ -56,7 +56,10 @@ impl BudgetMetrics {
         };
         Arc::new(BudgetMetrics {
             used: by_resource("budget_used", "Estimated use by traffic, by resource: `memory_bytes` or `descriptors`"),
-            limits: by_resource("budget_limit", "The value of `scalwsd_budget_used` above which work is refused"),
+            limits: by_resource(
+                "budget_limit",
+                "The value of `scalwsd_budget_used` above which work is ended. Refusals begin at 15/16 of it",
+            ),
             refusals: REASONS.map(|reason| refusals.get_or_create_owned(&[("reason", reason)])),
         })
     }

@@ -35,7 +35,7 @@ pub use charge::{Charge, EncoderPermit, Reservation};
 use charge::{Holder, Registry};
 pub(crate) use connection_memory::{ConnectionMemory, Part};
 pub use eviction::BackendId;
-use eviction::{Activity, Totals};
+use eviction::{Activity, Forecast};
 use fair_queues::FairQueues;
 use limits::Resource;
 pub use limits::{Cost, Limits};
@@ -53,7 +53,7 @@ pub(crate) use spawner::{offload_rsa, spawn};
 pub(crate) const EVICTED: &str = "the proxy is overloaded, and this client, namespace or backend uses the most";
 /// The reason in the access log for a request or stream that was refused before it began.
 pub(crate) const NEARLY_FULL: &str =
-    "the proxy is nearly full, and this client, namespace and backend have their share";
+    "the proxy is nearly full and admits no more long-lived requests; add proxies or memory";
 
 /// An eviction frees this part of the limit beyond the excess, which amortizes its pass over all charges.
 const BATCH_DIVISOR: u64 = 32;
@@ -70,9 +70,9 @@ pub struct Budget {
     releasing: [AtomicU64; 2],
     registries: [Mutex<Registry>; REGISTRIES],
     next_charge: AtomicUsize,
-    /// The latest totals by [`Resource`]. Locked during an eviction, so that threads that would exceed the limit further
+    /// The latest forecasts by [`Resource`]. Locked during an eviction, so that threads that would exceed the limit further
     /// wait for it.
-    totals: Mutex<[Option<Totals>; 2]>,
+    forecasts: Mutex<[Option<Forecast>; 2]>,
     handshakes: OnceLock<FairQueues>,
     client_encoders: Arc<Quota<Option<IpAddr>>>,
     namespace_encoders: Arc<Quota<u64>>,
@@ -100,7 +100,7 @@ impl Budget {
             releasing: Default::default(),
             registries: std::array::from_fn(|_| Mutex::default()),
             next_charge: AtomicUsize::new(0),
-            totals: Mutex::default(),
+            forecasts: Mutex::default(),
             handshakes: OnceLock::new(),
             client_encoders: Quota::new(limits.total.bytes / 2),
             // Larger, so that a client with its full share leaves room for the other clients of its namespace.
@@ -189,7 +189,7 @@ impl Budget {
     }
 
     fn evict(&self, resource: Resource) {
-        let mut totals = self.totals.lock();
+        let mut forecasts = self.forecasts.lock();
         let limit = self.limits.total.of(resource);
         if self.remaining(resource) <= limit {
             return;
@@ -205,7 +205,7 @@ impl Budget {
             return;
         }
 
-        *totals = Default::default();
+        *forecasts = Default::default();
         let usages: Vec<_> = holders.iter().map(|holder| holder.usage(resource)).collect();
         let mut needed = used - limit + limit / BATCH_DIVISOR;
         for index in eviction::order(&usages, clock::coarse_ns()) {

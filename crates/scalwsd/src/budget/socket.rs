@@ -27,6 +27,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const SOCKETS_PER_INTERVAL: usize = 256;
 /// A send queue of this size holds only a FIN or a few bytes, and costs no more than the socket itself.
 const SMALL_QUEUE_BYTES: u32 = 2 << 10;
+/// The read buffer of rustls always has this size, which is within the cost of a session.
+const ORDINARY_RECORD_BYTES: u64 = 4 << 10;
 /// How long the peer of a closed socket has to acknowledge the rest of its data.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -59,6 +61,8 @@ struct Metered {
     handshake_bytes: AtomicU64,
     /// Whether the last measurement found data in the receive queue.
     has_unread: AtomicBool,
+    /// The bytes read since TLS last produced plaintext.
+    undecrypted: AtomicU64,
 }
 
 impl MeteredStream {
@@ -77,6 +81,7 @@ impl MeteredStream {
             memory,
             handshake_bytes: AtomicU64::new(0),
             has_unread: AtomicBool::new(false),
+            undecrypted: AtomicU64::new(0),
         });
         charge.budget().sockets.new.lock().push(Arc::downgrade(&metered));
         MeteredStream(metered)
@@ -87,11 +92,28 @@ impl MeteredStream {
         self.charge_handshake(*Cost::HANDSHAKE_BYTES.start());
     }
 
-    /// Charges for a read during the handshake. [`AsyncRead`] calls this, and any other reader must.
+    /// Records a read, and charges for it during the handshake. [`AsyncRead`] calls this, and any other reader must.
     pub(crate) fn record_read(&self, bytes: usize) {
         if let charged @ 1.. = self.0.handshake_bytes.load(Ordering::Relaxed) {
             let needed = charged + Cost::HANDSHAKE_EXPANSION * bytes as u64;
             self.charge_handshake(needed.min(*Cost::HANDSHAKE_BYTES.end()));
+        } else {
+            self.0.undecrypted.fetch_add(bytes as u64, Ordering::Relaxed);
+        }
+    }
+
+    /// Charges for what rustls holds of an incomplete record, or of a handshake message that arrives after the handshake.
+    pub(crate) fn charge_undecrypted(&self) {
+        let bytes = self.0.undecrypted.load(Ordering::Relaxed);
+        if bytes > ORDINARY_RECORD_BYTES {
+            self.0.memory.set(Part::Tls, (Cost::TLS_BYTES + 2 * bytes).min(*Cost::HANDSHAKE_BYTES.end()));
+        }
+    }
+
+    /// Records that TLS has produced plaintext, which ends the charge of [`MeteredStream::charge_undecrypted`].
+    pub(crate) fn record_plaintext(&self) {
+        if self.0.undecrypted.swap(0, Ordering::Relaxed) > ORDINARY_RECORD_BYTES {
+            self.0.memory.set(Part::Tls, Cost::TLS_BYTES);
         }
     }
 
@@ -245,5 +267,32 @@ impl Sockets {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::super::limits::Resource;
+    use super::super::{Budget, Limits};
+    use super::*;
+
+    #[tokio::test]
+    async fn data_that_was_read_no_longer_counts_as_queued() {
+        let budget = Budget::new(Limits::new(1 << 30, 100), Arc::default());
+        let charge = budget.pin(Cost::default());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut peer = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (socket, _) = listener.accept().await.unwrap();
+        peer.write_all(&[0; 10_000]).await.unwrap();
+        socket.readable().await.unwrap();
+
+        let mut stream = MeteredStream::new(socket, &charge);
+        stream.0.measure();
+        assert!(budget.metrics.used(Resource::Memory) >= 10_000);
+        assert_eq!(stream.read(&mut [0; 20_000]).await.unwrap(), 10_000);
+        assert_eq!(budget.metrics.used(Resource::Memory), 0);
     }
 }

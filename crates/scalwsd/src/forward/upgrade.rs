@@ -98,7 +98,7 @@ impl UpgradeRequest {
     ) -> Response<ResponseBody> {
         let protocols = if is_request_sent(&in_flight.record) { self.accepted(response.headers()) } else { None };
         let Some((protocols, member)) = protocols.zip(in_flight.lease.http1_connection()) else {
-            in_flight.record.explain("the 101 response from the upstream does not match the request");
+            in_flight.record.explain("the 101 response does not match the request's Upgrade or Sec-WebSocket-Key");
             return local_response(in_flight.record, Reason::UpstreamError, StatusCode::BAD_GATEWAY);
         };
         in_flight.record.set_status(StatusCode::SWITCHING_PROTOCOLS);
@@ -128,12 +128,12 @@ impl Drop for ActiveTunnel {
 /// Relays bytes until both sides close. An upgraded connection is never reused.
 async fn tunnel(mut in_flight: InFlight, client: Connection, member: Connection, idle_ms: u64) {
     let _active = ActiveTunnel::new(&in_flight.record.telemetry().metrics.tunnels_active);
+    // This stays if the task is cancelled.
+    in_flight.record.explain("the proxy closed the tunnel, because it is overloaded or stopping");
     let outcome = pipe(client.memory(), client, member, idle_ms).await;
     in_flight.record.set_sent(outcome.sent, true);
     in_flight.record.tunnel_received = outcome.received;
-    if let Some(why) = outcome.why {
-        in_flight.record.explain(why);
-    }
+    in_flight.record.why = outcome.why.map(Into::into);
 }
 
 #[cfg(test)]

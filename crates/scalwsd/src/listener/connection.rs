@@ -146,6 +146,7 @@ async fn serve(
                 burst,
                 limits,
                 uploaded: Arc::default(),
+                keeps_alive: true.into(),
             };
             // Boxed, so that HTTP/1 connections do not pay for its size.
             Box::pin(http2::serve(stream, context)).await

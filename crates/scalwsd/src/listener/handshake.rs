@@ -10,7 +10,6 @@ use proxy_api::traffic::TrafficSample;
 use router::Reason;
 use rustls::server::ClientHello;
 use tokio::io::{AsyncWriteExt, ReadBuf};
-use tokio_rustls::server::TlsStream;
 
 use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls};
@@ -20,7 +19,7 @@ use crate::budget::MeteredStream;
 use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::TlsMark;
 use crate::protocol::http1::Connection;
-use crate::protocol::socket::Socket;
+use crate::protocol::socket::{Socket, TlsSocket};
 use crate::snapshot::{Handshake, Protocol, is_unrouted_stream};
 use crate::tls::Server;
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
@@ -48,11 +47,12 @@ enum Decision {
 /// A connection after the proxy's part of the handshake.
 enum Established {
     Http {
-        socket: Box<TlsStream<MeteredStream>>,
+        socket: TlsSocket<MeteredStream>,
+        version: Version,
         client_auth: Option<Box<PresentedChain>>,
         server_name: Box<str>,
     },
-    Terminated(Box<Stream>, Box<TlsStream<MeteredStream>>),
+    Terminated(Box<Stream>, TlsSocket<MeteredStream>),
     /// With the bytes that were already read.
     Passthrough(Box<Stream>, MeteredStream, Vec<u8>),
 }
@@ -123,11 +123,7 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, mut accepted
     };
 
     match established {
-        Ok(Ok(Established::Http { socket, client_auth, server_name })) => {
-            let version = match socket.get_ref().1.alpn_protocol() {
-                Some(b"h2") => Version::Http2,
-                _ => Version::Http1,
-            };
+        Ok(Ok(Established::Http { socket, version, client_auth, server_name })) => {
             accepted.client_auth = client_auth;
             accepted.server_name = server_name;
             serve_tls(proxy, socket, accepted, version).await;
@@ -172,7 +168,11 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
             let socket = handshake.inspect_err(|_| sample_failure(proxy, accepted, &server_name))?;
             let chain = socket.get_ref().1.peer_certificates().unwrap_or_default();
             let client_auth = client_auth.map(|auth| Box::new(PresentedChain::verify(&auth, chain)));
-            Ok(Established::Http { socket: Box::new(socket), client_auth, server_name })
+            let version = match socket.get_ref().1.alpn_protocol() {
+                Some(b"h2") => Version::Http2,
+                _ => Version::Http1,
+            };
+            Ok(Established::Http { socket: TlsSocket::new(socket), version, client_auth, server_name })
         }
         Some(Decision::Stream { mut stream, server }) => {
             if !stream.prepare(&socket).await {
@@ -180,7 +180,7 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
             }
             let Some(server) = server else { return Ok(Established::Passthrough(stream, socket, taken)) };
             match server.accept(hello, socket).await {
-                Ok(socket) => Ok(Established::Terminated(stream, Box::new(socket))),
+                Ok(socket) => Ok(Established::Terminated(stream, TlsSocket::new(socket))),
                 Err(error) => {
                     stream.fail(&SendError::new(
                         Reason::BadRequest,

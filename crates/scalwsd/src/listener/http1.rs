@@ -155,7 +155,7 @@ fn exchange(
             return Box::pin(upgrade(connection, out, response)).await;
         }
         memory.resize(Cost::REQUEST_BYTES + excess_memory(response.headers()));
-        let is_persistent = is_readable && !handler.is_draining() && !charge.is_evicted();
+        let is_persistent = is_readable && !handler.is_draining() && !charge.is_evicted() && charge.admits_keep_alive();
         let writing = pin!(respond(connection, &mut out, &mut response, &client, is_persistent));
         while_connected(&watched, writing).await?
     }

@@ -3,7 +3,7 @@
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime};
 
@@ -50,6 +50,8 @@ pub(super) struct ConnectionContext<'a> {
     pub(super) limits: ClientLimits,
     /// The bytes of large request bodies since the window was last updated.
     pub(super) uploaded: Arc<AtomicUsize>,
+    /// Whether the budget, at the last response, had room for the connection to stay open without streams.
+    pub keeps_alive: AtomicBool,
 }
 
 impl ConnectionContext<'_> {
@@ -137,6 +139,9 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
             is_idle = true;
             let idle_timeout = if is_closing { limits.send_timeout() } else { limits.keep_alive_timeout() };
             timer.as_mut().reset(Instant::now() + idle_timeout);
+            if !context.keeps_alive.load(Ordering::Relaxed) {
+                peer.request_shutdown();
+            }
         }
         // h2 may still be sending the end of a response.
         if is_multiplexing && is_idle && !connection.has_streams() {
@@ -199,6 +204,7 @@ fn serve_stream(
             }
             return;
         };
+        context.keeps_alive.store(charge.admits_keep_alive(), Ordering::Relaxed);
         let (mut head, body) = response.into_parts();
         remove_hop_by_hop(&mut head.headers);
         if !head.headers.contains_key(DATE) {

@@ -68,7 +68,8 @@ pub struct RequestRecord {
     pub tunnel_received: u64,
     /// Set if the proxy responds in place of the backend.
     pub reason: Option<Reason>,
-    why: Option<String>,
+    /// The explanation in the access log.
+    pub(crate) why: Option<String>,
     status: Option<StatusCode>,
     bytes: u64,
     complete: bool,

@@ -19,7 +19,6 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 use webpki::KeyUsage;
 use x509_parser::extensions::GeneralName;
 
@@ -27,7 +26,7 @@ use super::member::ConnectError;
 use super::member_stream::MemberStream;
 use crate::budget::{self, BackendId, TlsRole};
 use crate::protocol::headers::subrequest::TlsMark;
-use crate::protocol::socket::Socket;
+use crate::protocol::socket::{Socket, TlsSocket};
 use crate::resource::{Fault, Keys};
 use crate::tls::ca_bundle::{CaBundle, is_valid_at};
 
@@ -110,7 +109,7 @@ impl MemberTls {
         pool: BackendId,
         address: SocketAddr,
         ms: u64,
-    ) -> Result<TlsStream<MemberStream>, ConnectError> {
+    ) -> Result<TlsSocket<MemberStream>, ConnectError> {
         let limit = if ms == 0 { Duration::MAX } else { Duration::from_millis(ms) };
         stream.tcp().begin_handshake();
         let handshake = TlsConnector::from(Arc::clone(&self.config)).connect(self.name.clone(), stream);
@@ -121,7 +120,7 @@ impl MemberTls {
         };
         let result =
             tokio::time::timeout(limit, handshake).await.map_err(|_| ConnectError::TimedOut { address, ms })?;
-        result.inspect(|stream| stream.tcp().end_handshake()).map_err(|error| ConnectError::Tls {
+        result.map(TlsSocket::new).inspect(|stream| stream.tcp().end_handshake()).map_err(|error| ConnectError::Tls {
             address,
             name: self.name.to_str().into_owned(),
             why: reason(&error),

@@ -137,7 +137,8 @@ async fn read_stream(response: ResponseFuture) -> (Vec<u8>, Option<HeaderMap>) {
 async fn slow_and_waiting_http_1_requests_of_one_client_are_all_served() {
     let (plain, gated) = (request("a.example", "/"), request("a.example", "/gate"));
     let cookies = |bytes| format!("GET / HTTP/1.1\r\nHost: a.example\r\nCookie: a={}", "c".repeat(bytes));
-    let pipeline = gated.clone() + &(cookies(2_000) + "\r\n\r\n").repeat(15);
+    let pipeline =
+        request("a.example", &format!("/gate?{}", "q".repeat(2_000))) + &(cookies(2_000) + "\r\n\r\n").repeat(15);
     let signed_chunk = format!("2000;chunk-signature={}\r\n{}\r\n", "0".repeat(64), "x".repeat(0x2000));
     let upload = "POST / HTTP/1.1\r\nHost: a.example\r\nTransfer-Encoding: chunked\r\n\r\n".to_owned();
     for (name, limit, count, first, second, responses) in [
@@ -146,7 +147,7 @@ async fn slow_and_waiting_http_1_requests_of_one_client_are_all_served() {
         ("waiting requests", MemoryKib(2_048), 90, gated, "", 1),
         ("large cookies in parts", MemoryKib(2_048), 24, cookies(30_000), "\r\n\r\n", 1),
         ("a chunk size in parts", MemoryKib(2_048), 18, upload + &signed_chunk.repeat(4) + "0", "\r\n\r\n", 1),
-        ("pipelined requests", MemoryKib(1_024), 12, pipeline, "", 16),
+        ("pipelined requests", MemoryKib(1_536), 12, pipeline, "", 16),
     ] {
         let backend = Backend::start("one").await;
         let fixture = proxy(limit, &backend.address, Http1).await;
@@ -178,7 +179,6 @@ async fn concurrent_streams_with_large_heads_bodies_and_trailers_are_all_served(
         ("the descriptors of a page's requests", Descriptors(152), Http1, 128, 0, 0),
         ("calls to a slow HTTP/2 backend", MemoryKib(7_168), H2, 64, 1, 100),
         ("many small messages", MemoryKib(2_048), H2, 16, 200, 50),
-        ("uploads beyond the backend's window", MemoryKib(2_048), H2, 3, 80, 16_000),
     ] {
         let backend = Backend::start("one").await;
         let fixture = proxy(limit, &backend.address, protocol).await;

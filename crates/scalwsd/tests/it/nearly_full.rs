@@ -7,9 +7,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::backend::{read_head, scripted};
-use crate::client::{Tls, connect, connect_from, get, until, within};
+use crate::client::{H2, Tls, connect, connect_from, get, send, until, within};
 use crate::fixture::Fixture;
-use crate::overload::{MEMORY, MIB, evictions, refusals};
+use crate::overload::{MEMORY, MIB, evictions, refusals, request};
 
 const UPGRADE: &str = "Connection: upgrade\r\nUpgrade: tcp\r\n";
 
@@ -120,16 +120,31 @@ async fn a_full_proxy_admits_a_client_or_backend_below_its_share_at_the_expense_
 }
 
 #[tokio::test]
-async fn a_wave_of_handshakes_waits_and_ends_no_tunnel() {
-    let fixture = two_sites(64 * MIB, 10_000).await;
-    let _others = fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(29 * MIB);
-    let tunnels = fill(&fixture, TUNNEL, |number| number).await;
+async fn a_burst_of_short_requests_loses_keep_alive_and_ends_no_tunnel() {
+    for is_http2 in [false, true] {
+        let fixture = two_sites(1024 * MIB, 400).await;
+        let tunnels = fill(&fixture, TUNNEL, |number| number).await;
 
-    // At once, these handshakes would take twice the 2 MiB that are left.
-    let handshake = async || Tls::default().connect(fixture.https, Some("a.example")).await.map(drop);
-    futures_util::future::try_join_all((0..150).map(|_| handshake())).await.unwrap();
-    assert_eq!(evictions(&fixture), 0);
-    assert!(tunnels.iter().all(is_open));
+        // 21 descriptors are left.
+        let (mut http1, mut http2) = (Vec::new(), Vec::new());
+        for client in 170..250 {
+            let mut stream = connect_from(client, fixture.http).await;
+            if is_http2 {
+                let mut connection = H2::over(stream).await;
+                assert_eq!(connection.get("http://a.example/").await.status, 200);
+                http2.push(connection);
+            } else {
+                let reply = send(&mut stream, &request("a.example", "/")).await;
+                assert_eq!(reply.status, 200);
+                http1.extend(reply.header("connection").is_none().then_some(stream));
+            }
+        }
+        assert_eq!(refusals(&fixture, "descriptors"), 0, "HTTP/2: {is_http2}");
+        assert!(tunnels.iter().all(is_open));
+
+        let other_site = send(&mut connect(fixture.http).await, &request("b.example", "/")).await;
+        assert_eq!(other_site.header("connection"), None);
+    }
 }
 
 #[tokio::test]

@@ -660,3 +660,22 @@ async fn a_tls_handshake_is_charged_for_a_certificate_chain_that_its_client_does
     client.write_all(&hello).await.unwrap();
     until(|| fixture.metric(MEMORY) >= 1_500 * made.cert.der().len() as u64).await;
 }
+
+#[tokio::test]
+async fn tls_input_that_yields_no_plaintext_is_charged_after_the_handshake() {
+    let fixture = Fixture::new().await;
+    let (mut socket, mut session) =
+        Tls::default().connect(fixture.https, Some("a.example")).await.unwrap().into_inner();
+    let established = (4 + 16) << 10;
+    until(|| fixture.metric(MEMORY) == established).await;
+
+    let mut record = Vec::new();
+    let head = format!("GET / HTTP/1.1\r\nHost: unknown\r\nX: {}\r\n\r\n", "x".repeat(16_000));
+    std::io::Write::write_all(&mut session.writer(), head.as_bytes()).unwrap();
+    session.write_tls(&mut record).unwrap();
+    socket.write_all(&record[..15_000]).await.unwrap();
+    until(|| fixture.metric(MEMORY) == established + 2 * 15_000).await;
+
+    socket.write_all(&record[15_000..]).await.unwrap();
+    until(|| fixture.metric(MEMORY) == established).await;
+}
