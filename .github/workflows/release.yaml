@@ -11,7 +11,7 @@ jobs:
   build:
     name: build ${{ matrix.architecture }}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+    timeout-minutes: 180
     strategy:
       matrix:
         include:

@@ -246,6 +246,13 @@ impl Charge {
         self.holder.state.lock().begin(Activity::Idle);
     }
 
+    /// Records that the connection has no request, and has told its client to send none. It is evicted first.
+    pub(crate) fn set_closing(&self) {
+        let mut state = self.holder.state.lock();
+        state.activity = Activity::Idle;
+        state.since_ns = 0;
+    }
+
     /// Records that the HTTP/2 connection has open streams.
     pub(crate) fn set_multiplexing(&self) {
         self.holder.state.lock().activity = Activity::Multiplexing;

@@ -129,7 +129,7 @@ impl Weights {
         user.and_then(|user| self.0.get(&user).copied()).unwrap_or(0)
     }
 
-    /// Returns the indices of the idle connections and of the work that can be evicted, each in the order of eviction.
+    /// See [`order`].
     fn order(&self, usages: &[Usage], now_ns: u64) -> [Vec<usize>; 2] {
         let evictable = (0..usages.len()).filter(|at| usages[*at].is_evictable());
         let (mut idle, mut busy): (Vec<_>, Vec<_>) = evictable.partition(|at| usages[*at].is_expendable(now_ns));
@@ -143,9 +143,9 @@ impl Weights {
     }
 }
 
-/// Returns the indices of the charges that can be evicted, in the order of eviction.
-pub(super) fn order(usages: &[Usage], now_ns: u64) -> Vec<usize> {
-    Weights::new(usages, now_ns).order(usages, now_ns).concat()
+/// Returns the indices of the idle connections and of the work that can be evicted, each in the order of eviction.
+pub(super) fn order(usages: &[Usage], now_ns: u64) -> [Vec<usize>; 2] {
+    Weights::new(usages, now_ns).order(usages, now_ns)
 }
 
 /// What the next eviction would free of one resource, and from whom.
@@ -213,7 +213,7 @@ mod tests {
             usage(3, Activity::Idle, 5),
             Usage { client: None, ..usage(0, Activity::Idle, NOW) },
         ];
-        assert_eq!(order(&usages, NOW), [6, 5, 7, 3, 4, 2, 1]);
+        assert_eq!(order(&usages, NOW).concat(), [6, 5, 7, 3, 4, 2, 1]);
     }
 
     #[test]
@@ -253,14 +253,14 @@ mod tests {
             ..usage(client, Activity::Multiplexing, 0)
         });
         let usages: Vec<_> = tunnels.chain(streams).chain(connections).collect();
-        assert_eq!(order(&usages, NOW), (10..30).chain(0..10).collect::<Vec<_>>());
+        assert_eq!(order(&usages, NOW).concat(), (10..30).chain(0..10).collect::<Vec<_>>());
     }
 
     #[test]
     fn stalled_http_2_connections_of_many_clients_weigh_together() {
         let stalled = |client| Usage { amount: STALLED_BYTES, ..usage(client, Activity::Multiplexing, 0) };
         let usages = [Usage { amount: 2 * STALLED_BYTES, ..request(0, "a", "a") }, stalled(1), stalled(2), stalled(3)];
-        assert_eq!(order(&usages, NOW), [1, 2, 3, 0]);
+        assert_eq!(order(&usages, NOW).concat(), [1, 2, 3, 0]);
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
         ];
         for (name, (count, first), (others, last)) in cases {
             let usages: Vec<_> = (0..others).map(last).chain((0..count).map(first)).collect();
-            assert!(order(&usages, NOW)[..count as usize].iter().all(|at| *at >= others as usize), "{name}");
+            assert!(order(&usages, NOW).concat()[..count as usize].iter().all(|at| *at >= others as usize), "{name}");
         }
     }
 
@@ -303,7 +303,7 @@ mod tests {
             for since_ns in [NOW - 1, NOW + 1] {
                 let light = (0..30).map(light).map(|usage| Usage { since_ns, ..usage });
                 let usages: Vec<_> = light.chain((0..70).map(heavy)).collect();
-                assert!(order(&usages, NOW)[..70].iter().all(|at| *at >= 30), "{name}");
+                assert!(order(&usages, NOW).concat()[..70].iter().all(|at| *at >= 30), "{name}");
             }
         }
     }

@@ -35,7 +35,7 @@ pub use charge::{Charge, EncoderPermit, Reservation};
 use charge::{Holder, Registry};
 pub(crate) use connection_memory::{ConnectionMemory, Part};
 pub use eviction::BackendId;
-use eviction::{Activity, Forecast};
+use eviction::{Activity, Forecast, Usage};
 use fair_queues::FairQueues;
 use limits::Resource;
 pub use limits::{Cost, Limits};
@@ -57,6 +57,8 @@ pub(crate) const NEARLY_FULL: &str =
 
 /// An eviction frees this part of the limit beyond the excess, which amortizes its pass over all charges.
 const BATCH_DIVISOR: u64 = 32;
+/// If idle connections have freed this smaller part, no work is ended to complete the batch.
+const IDLE_BATCH_DIVISOR: u64 = 128;
 const REGISTRIES: usize = 64;
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -207,10 +209,26 @@ impl Budget {
 
         *forecasts = Default::default();
         let usages: Vec<_> = holders.iter().map(|holder| holder.usage(resource)).collect();
-        let mut needed = used - limit + limit / BATCH_DIVISOR;
-        for index in eviction::order(&usages, clock::coarse_ns()) {
-            let usage = &usages[index];
-            if !holders[index].evict(usage) {
+        let [idle, busy] = eviction::order(&usages, clock::coarse_ns());
+        let excess = used - limit;
+        let batch = excess + limit / BATCH_DIVISOR;
+
+        let freed = self.evict_in_order(resource, idle.iter().map(|at| (&*holders[*at], &usages[*at])), batch);
+        if freed < excess + limit / IDLE_BATCH_DIVISOR {
+            self.evict_in_order(resource, busy.iter().map(|at| (&*holders[*at], &usages[*at])), batch - freed);
+        }
+    }
+
+    /// Evicts `candidates` until that frees the `needed` amount, and returns what it frees.
+    fn evict_in_order<'a>(
+        &self,
+        resource: Resource,
+        candidates: impl Iterator<Item = (&'a Holder, &'a Usage)>,
+        needed: u64,
+    ) -> u64 {
+        let mut freed = 0;
+        for (holder, usage) in candidates {
+            if !holder.evict(usage) {
                 continue;
             }
             self.metrics.count(match resource {
@@ -218,11 +236,12 @@ impl Budget {
                 Resource::Memory => Overload::Memory,
                 Resource::Descriptors => Overload::Descriptors,
             });
-            needed = needed.saturating_sub(usage.amount);
-            if needed == 0 {
-                return;
+            freed += usage.amount;
+            if freed >= needed {
+                break;
             }
         }
+        freed
     }
 }
 

@@ -146,7 +146,12 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
         // h2 may still be sending the end of a response.
         if is_multiplexing && is_idle && !connection.has_streams() {
             is_multiplexing = false;
-            charge.set_idle();
+            if context.keeps_alive.load(Ordering::Relaxed) {
+                charge.set_idle();
+            } else {
+                // The client may ignore the GOAWAY.
+                charge.set_closing();
+            }
         }
         if charge.poll_evicted(cx).is_ready() {
             // The GOAWAY is sent only if that needs no waiting.

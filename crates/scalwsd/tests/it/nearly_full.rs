@@ -9,7 +9,10 @@ use tokio::net::TcpStream;
 use crate::backend::{read_head, scripted};
 use crate::client::{H2, Tls, connect, connect_from, get, send, until, within};
 use crate::fixture::Fixture;
-use crate::overload::{MEMORY, MIB, evictions, refusals, request};
+use crate::overload::{
+    DATA, END_HEADERS, END_STREAM, HEADERS, MEMORY, MIB, evictions, field_block, frame, preface, read_frame, refusals,
+    request,
+};
 
 const UPGRADE: &str = "Connection: upgrade\r\nUpgrade: tcp\r\n";
 
@@ -145,6 +148,25 @@ async fn a_burst_of_short_requests_loses_keep_alive_and_ends_no_tunnel() {
         let other_site = send(&mut connect(fixture.http).await, &request("b.example", "/")).await;
         assert_eq!(other_site.header("connection"), None);
     }
+}
+
+#[tokio::test]
+async fn refused_http_2_clients_that_ignore_goaway_end_no_tunnel() {
+    let fixture = two_sites(16 * MIB, 1_000).await;
+    let _others = fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(4 * MIB);
+    let tunnels = fill(&fixture, TUNNEL, |number| number).await;
+
+    // These take twice the 512 KiB that are left.
+    let events = frame(HEADERS, END_STREAM | END_HEADERS, 1, &field_block("a.example", "/events", 0));
+    let mut refused = Vec::new();
+    for client in 230..250 {
+        let mut stream = connect_from(client, fixture.http).await;
+        stream.write_all(&[preface(65_535), events.clone()].concat()).await.unwrap();
+        while read_frame(&mut stream).await != DATA {}
+        refused.push(stream);
+    }
+    assert_eq!((refusals(&fixture, "nearly_full"), refusals(&fixture, "memory")), (21, 0));
+    assert!(tunnels.iter().all(is_open));
 }
 
 #[tokio::test]
