@@ -152,6 +152,8 @@ pub(super) fn order(usages: &[Usage], now_ns: u64) -> [Vec<usize>; 2] {
 #[derive(Debug)]
 pub(super) struct Forecast {
     pub(super) made_ns: u64,
+    /// The total at that time.
+    pub(super) used: u64,
     /// The amount of the idle connections that would be closed before any work is ended.
     pub(super) expendable: u64,
     weights: Weights,
@@ -161,7 +163,7 @@ pub(super) struct Forecast {
 
 impl Forecast {
     /// `batch` is the amount that an eviction frees.
-    pub(super) fn new(usages: &[Usage], batch: u64, now_ns: u64) -> Forecast {
+    pub(super) fn new(usages: &[Usage], used: u64, batch: u64, now_ns: u64) -> Forecast {
         let weights = Weights::new(usages, now_ns);
         let [idle, busy] = weights.order(usages, now_ns);
         let expendable = idle.iter().map(|at| usages[*at].amount).sum();
@@ -171,7 +173,7 @@ impl Forecast {
             freed += usage.amount;
             freed >= batch
         });
-        Forecast { made_ns: now_ns, expendable, weights, last_ended }
+        Forecast { made_ns: now_ns, used, expendable, weights, last_ended }
     }
 
     /// Returns whether even the lightest work that would be ended has a client, namespace or backend that, without that
@@ -219,7 +221,7 @@ mod tests {
     #[test]
     fn a_forecast_counts_old_idle_connections_as_expendable_and_never_as_work() {
         let usages = [usage(1, Activity::Idle, 0), usage(1, Activity::Idle, 0), usage(2, Activity::Idle, NOW)];
-        let forecast = Forecast::new(&usages, 1, NOW);
+        let forecast = Forecast::new(&usages, 0, 1, NOW);
         assert_eq!(forecast.expendable, 2);
         assert!(!forecast.ends_only_heavier_users(&request(3, "a", "a"), 0));
     }
@@ -227,7 +229,7 @@ mod tests {
     #[test]
     fn a_client_is_heavier_than_a_newcomer_only_beyond_the_margin() {
         let usages: Vec<_> = [1, 1, 1, 2, 3].map(|client| request(client, "a", "a")).into();
-        let forecast = Forecast::new(&usages, 1, NOW);
+        let forecast = Forecast::new(&usages, 0, 1, NOW);
         assert!(forecast.ends_only_heavier_users(&request(4, "a", "a"), 1));
         assert!(!forecast.ends_only_heavier_users(&request(4, "a", "a"), 2));
         assert!(!forecast.ends_only_heavier_users(&request(1, "a", "a"), 0));
@@ -237,7 +239,7 @@ mod tests {
     fn heavier_clients_admit_a_newcomer_only_if_they_cover_the_whole_eviction() {
         let usages: Vec<_> = [1, 1, 2, 2, 3, 4, 5].map(|client| request(client, "a", "a")).into();
         for (batch, expected) in [(4, true), (5, false), (8, false)] {
-            let forecast = Forecast::new(&usages, batch, NOW);
+            let forecast = Forecast::new(&usages, 0, batch, NOW);
             assert_eq!(forecast.ends_only_heavier_users(&request(6, "a", "a"), 0), expected, "{batch}");
         }
     }

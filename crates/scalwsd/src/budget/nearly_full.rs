@@ -44,9 +44,12 @@ impl Budget {
         cached.take_if(|forecast| now_ns.saturating_sub(forecast.made_ns) > FORECAST_TTL_NS);
         let forecast = cached.get_or_insert_with(|| {
             let usages: Vec<_> = self.holders().iter().map(|holder| holder.usage(resource)).collect();
-            Forecast::new(&usages, limit / BATCH_DIVISOR, now_ns)
+            Forecast::new(&usages, self.remaining(resource), limit / BATCH_DIVISOR, now_ns)
         });
-        self.remaining(resource).saturating_sub(forecast.expendable) > threshold && applies(forecast)
+
+        // Its idle connections may have closed since, which must not look like room.
+        let used = self.remaining(resource).max(forecast.used);
+        used.saturating_sub(forecast.expendable) > threshold && applies(forecast)
     }
 }
 

@@ -146,11 +146,11 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
         // h2 may still be sending the end of a response.
         if is_multiplexing && is_idle && !connection.has_streams() {
             is_multiplexing = false;
-            if context.keeps_alive.load(Ordering::Relaxed) {
-                charge.set_idle();
-            } else {
-                // The client may ignore the GOAWAY.
+            // A client may ignore the GOAWAY.
+            if is_closing || !context.keeps_alive.load(Ordering::Relaxed) {
                 charge.set_closing();
+            } else {
+                charge.set_idle();
             }
         }
         if charge.poll_evicted(cx).is_ready() {
