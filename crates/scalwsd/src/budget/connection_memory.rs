@@ -21,8 +21,8 @@ pub(crate) enum Part {
     Kernel,
     /// The TLS handshake or session.
     Tls,
-    /// What the proxy sends in a TLS handshake, which may be a tenant's long certificate chain.
-    Flight,
+    /// The proxy's own chain during a TLS handshake, and the peer's afterwards. A tenant or client chooses their size.
+    Certificates,
     /// The fixed cost of HTTP/2.
     Http2,
     /// The capacity of h2's queue, which never shrinks.

@@ -1,7 +1,5 @@
 //! Divides the limits of the process, and estimates what connections and requests cost.
 
-use std::ops::RangeInclusive;
-
 use rustix::process::getrlimit;
 
 /// The memory limit that is assumed if neither the cgroup nor `/proc` can be read. It is the chart's default.
@@ -31,10 +29,11 @@ impl Cost {
     pub(crate) const ORDINARY_HEAD_BYTES: u64 = 4 << 10;
     /// The state of an established TLS session.
     pub(super) const TLS_BYTES: u64 = 16 << 10;
-    /// A TLS handshake: from its state alone, to the most that a peer can make it hold, a message of 64 KiB and a copy.
-    pub(super) const HANDSHAKE_BYTES: RangeInclusive<u64> = 24 << 10..=128 << 10;
-    /// The memory of a TLS handshake for each byte received, which is held as read, as a message and parsed.
-    pub(super) const HANDSHAKE_EXPANSION: u64 = 4;
+    /// The state of a TLS handshake.
+    pub(super) const HANDSHAKE_BYTES: u64 = 24 << 10;
+    /// The memory of a TLS handshake for each byte received, which is held as read, as a message and parsed. A chain of
+    /// tiny certificates expands the most.
+    pub(super) const HANDSHAKE_EXPANSION: u64 = 6;
     /// The memory of a decoded HTTP/2 head with tiny fields, as a multiple of its size limit.
     pub(crate) const HEAD_EXPANSION: usize = 5;
     /// The buffers and header tables of an HTTP/2 connection.

@@ -25,7 +25,7 @@ const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
 
 /// Returns the queue of handshakes. Together they take half of the headroom, and those of one client a quarter of that.
 fn handshake_queue(limits: &Limits) -> FairQueues {
-    let total = limits.total.bytes / BATCH_DIVISOR / Cost::HANDSHAKE_BYTES.start();
+    let total = limits.total.bytes / BATCH_DIVISOR / Cost::HANDSHAKE_BYTES;
     let total = (total as usize).max(4);
     FairQueues::new([total / 4, total / 4, total])
 }

@@ -16,6 +16,7 @@ use nix::sys::socket::getsockopt;
 use nix::{getsockopt_impl, libc};
 use parking_lot::{Mutex, MutexGuard};
 use rustix::net::sockopt::{set_socket_linger, socket_linger};
+use rustls_pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -89,14 +90,13 @@ impl MeteredStream {
 
     /// Charges for a TLS handshake. The charge grows with what the peer sends.
     pub(crate) fn begin_handshake(&self) {
-        self.charge_handshake(*Cost::HANDSHAKE_BYTES.start());
+        self.charge_handshake(Cost::HANDSHAKE_BYTES);
     }
 
     /// Records a read, and charges for it during the handshake. [`AsyncRead`] calls this, and any other reader must.
     pub(crate) fn record_read(&self, bytes: usize) {
         if let charged @ 1.. = self.0.handshake_bytes.load(Ordering::Relaxed) {
-            let needed = charged + Cost::HANDSHAKE_EXPANSION * bytes as u64;
-            self.charge_handshake(needed.min(*Cost::HANDSHAKE_BYTES.end()));
+            self.charge_handshake(charged + Cost::HANDSHAKE_EXPANSION * bytes as u64);
         } else {
             self.0.undecrypted.fetch_add(bytes as u64, Ordering::Relaxed);
         }
@@ -106,7 +106,7 @@ impl MeteredStream {
     pub(crate) fn charge_undecrypted(&self) {
         let bytes = self.0.undecrypted.load(Ordering::Relaxed);
         if bytes > ORDINARY_RECORD_BYTES {
-            self.0.memory.set(Part::Tls, (Cost::TLS_BYTES + 2 * bytes).min(*Cost::HANDSHAKE_BYTES.end()));
+            self.0.memory.set(Part::Tls, Cost::TLS_BYTES + 2 * bytes);
         }
     }
 
@@ -120,7 +120,7 @@ impl MeteredStream {
     /// Charges for the records that rustls holds until it can send them, and for their copy in the transcript.
     fn record_write(&self, slices: &[IoSlice<'_>]) {
         if self.0.handshake_bytes.load(Ordering::Relaxed) > 0 {
-            self.0.memory.grow(Part::Flight, 2 * slices.iter().map(|slice| slice.len() as u64).sum::<u64>());
+            self.0.memory.grow(Part::Certificates, 2 * slices.iter().map(|slice| slice.len() as u64).sum::<u64>());
         }
     }
 
@@ -129,10 +129,12 @@ impl MeteredStream {
         self.0.memory.set(Part::Tls, bytes);
     }
 
-    /// Replaces the charge for the handshake with that for a session.
-    pub(crate) fn end_handshake(&self) {
+    /// Replaces the charge for the handshake with that for a session, which keeps the chain of its peer.
+    pub(crate) fn end_handshake(&self, peer_chain: &[CertificateDer<'_>]) {
+        // A client's chain is held by rustls, for later verification, and as request headers.
+        let chain_bytes = peer_chain.iter().map(|one| 3 * (one.len() + size_of_val(one)) as u64).sum();
         self.0.handshake_bytes.store(0, Ordering::Relaxed);
-        self.0.memory.set(Part::Flight, 0);
+        self.0.memory.set(Part::Certificates, chain_bytes);
         self.0.memory.set(Part::Tls, Cost::TLS_BYTES);
     }
 
@@ -177,7 +179,7 @@ impl Metered {
 
     /// Holds a charge until the send queue is empty. An eviction or a timeout resets the connection.
     async fn close_when_acknowledged(self: Arc<Self>) {
-        for part in [Part::Tls, Part::Flight, Part::Http2, Part::Frames] {
+        for part in [Part::Tls, Part::Certificates, Part::Http2, Part::Frames] {
             self.memory.set(part, 0);
         }
         let charge = self.memory.reserve(0).charge_closing_socket();

@@ -19,7 +19,7 @@ use crate::budget::MeteredStream;
 use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::TlsMark;
 use crate::protocol::http1::Connection;
-use crate::protocol::socket::{Socket, TlsSocket};
+use crate::protocol::socket::TlsSocket;
 use crate::snapshot::{Handshake, Protocol, is_unrouted_stream};
 use crate::tls::Server;
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
@@ -55,15 +55,6 @@ enum Established {
     Terminated(Box<Stream>, TlsSocket<MeteredStream>),
     /// With the bytes that were already read.
     Passthrough(Box<Stream>, MeteredStream, Vec<u8>),
-}
-
-impl Established {
-    fn tcp(&self) -> &MeteredStream {
-        match self {
-            Established::Http { socket, .. } | Established::Terminated(_, socket) => socket.tcp(),
-            Established::Passthrough(_, socket, _) => socket,
-        }
-    }
 }
 
 /// Returns `None` to reject the handshake with an alert.
@@ -111,9 +102,7 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, mut accepted
     let handshake = async {
         poll_fn(|cx| socket.lock().poll_peek(cx, &mut ReadBuf::new(&mut [0]))).await?;
         // Boxed, so that the memory is held neither before the first byte nor after the handshake.
-        let established = Box::pin(handshake(&proxy, socket, &accepted)).await?;
-        established.tcp().end_handshake();
-        io::Result::Ok(established)
+        Box::pin(handshake(&proxy, socket, &accepted)).await
     };
     let established = tokio::select! {
         established = tokio::time::timeout(TIMEOUT, handshake) => established,
@@ -178,7 +167,10 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
             if !stream.prepare(&socket).await {
                 return Err(io::Error::other("the pool has no members"));
             }
-            let Some(server) = server else { return Ok(Established::Passthrough(stream, socket, taken)) };
+            let Some(server) = server else {
+                socket.end_handshake(&[]);
+                return Ok(Established::Passthrough(stream, socket, taken));
+            };
             match server.accept(hello, socket).await {
                 Ok(socket) => Ok(Established::Terminated(stream, TlsSocket::new(socket))),
                 Err(error) => {

@@ -38,9 +38,12 @@ impl Socket for MeteredStream {
 pub(crate) struct TlsSocket<S>(Box<TlsStream<S>>);
 
 impl<S: Socket> TlsSocket<S> {
-    /// Wraps a session whose handshake is complete.
+    /// Wraps a session whose handshake is complete, and ends the charge for that.
     pub(crate) fn new(stream: impl Into<TlsStream<S>>) -> TlsSocket<S> {
-        TlsSocket(Box::new(stream.into()))
+        let stream = Box::new(stream.into());
+        let (socket, session) = stream.get_ref();
+        socket.tcp().end_handshake(session.peer_certificates().unwrap_or_default());
+        TlsSocket(stream)
     }
 }
 

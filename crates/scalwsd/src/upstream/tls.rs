@@ -120,7 +120,7 @@ impl MemberTls {
         };
         let result =
             tokio::time::timeout(limit, handshake).await.map_err(|_| ConnectError::TimedOut { address, ms })?;
-        result.map(TlsSocket::new).inspect(|stream| stream.tcp().end_handshake()).map_err(|error| ConnectError::Tls {
+        result.map(TlsSocket::new).map_err(|error| ConnectError::Tls {
             address,
             name: self.name.to_str().into_owned(),
             why: reason(&error),

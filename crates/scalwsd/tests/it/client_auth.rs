@@ -17,6 +17,7 @@ use tokio_rustls::client::TlsStream;
 use crate::client::{H2, Reply, Tls, connect_tls, send, until, within};
 use crate::fixture::{Fixture, act, certificate_name, forward_to, host, terminate};
 use crate::listener_options::to_echo;
+use crate::overload::MEMORY;
 
 /// A certificate and its key. Its name is its serial number too.
 struct TestCert {
@@ -472,5 +473,23 @@ async fn variables_have_the_fields_of_a_certificate_only_if_it_is_verified() {
     assert_eq!(percent_encoding::percent_decode_str(&pem).decode_utf8().unwrap(), user.pem());
     for (chain, result) in [(&[][..], "NONE"), (&[&untrusted], "FAILED:certificate issuer is unknown")] {
         assert_eq!(seen(chain).await.concat(), result);
+    }
+}
+
+#[tokio::test]
+async fn the_chain_that_a_client_presents_is_charged_while_it_is_connected() {
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    protect(&mut fixture, "a.example", &root.pem(), json!({})).await;
+    let leaf = root.issue("leaf");
+    let chain = [vec![leaf.der()], vec![root.der(); 100]].concat();
+    let bytes: usize = chain.iter().map(|one| one.len()).sum();
+
+    for tls in each_version() {
+        let mut stream =
+            connect_tls(signing(&tls, chain.clone(), &leaf), fixture.https, Some("a.example")).await.unwrap();
+        send(&mut stream, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await;
+        let connected = fixture.metric(MEMORY);
+        drop(stream);
+        until(|| fixture.metric(MEMORY) + 3 * bytes as u64 <= connected).await;
     }
 }

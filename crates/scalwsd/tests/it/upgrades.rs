@@ -122,3 +122,17 @@ async fn an_idle_tunnel_is_closed() {
     within(stream.read_to_end(&mut rest)).await.unwrap();
     assert_eq!(rest, b"");
 }
+
+#[tokio::test]
+async fn the_log_says_that_an_evicted_tunnel_was_closed_by_the_proxy() {
+    let (mut fixture, mut log) = Log::fixture().await;
+    fixture.serve("a.example", &[&member(ACCEPT).await], |_| {}).await;
+    let mut stream = connect(fixture.http).await;
+    assert_eq!(send(&mut stream, UPGRADE_REQUEST).await.status, 101);
+
+    // The memory of a charge that is gone cannot be evicted, so the tunnel is.
+    let budget = &fixture.worker.proxy.budget;
+    let mut memory = budget.accept([192, 0, 2, 1].into()).reserve(0);
+    memory.resize(budget.limits().total.bytes);
+    assert_eq!(log.next_json().await["why"], "the proxy closed the tunnel, because it is overloaded or stopping");
+}
