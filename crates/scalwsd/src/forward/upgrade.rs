@@ -133,7 +133,7 @@ async fn tunnel(mut in_flight: InFlight, client: Connection, member: Connection,
     let outcome = pipe(client.memory(), client, member, idle_ms).await;
     in_flight.record.set_sent(outcome.sent, true);
     in_flight.record.tunnel_received = outcome.received;
-    in_flight.record.why = outcome.why.map(Into::into);
+    in_flight.record.why = outcome.why;
 }
 
 #[cfg(test)]
