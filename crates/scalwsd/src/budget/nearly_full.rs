@@ -103,6 +103,7 @@ mod tests {
     use std::sync::Arc;
 
     use futures_util::FutureExt;
+    use tokio::task::coop::unconstrained;
 
     use super::*;
 
@@ -114,8 +115,9 @@ mod tests {
         assert!(matches!(clients[0].handshake_turn().now_or_never(), Some(None)));
 
         let _work = budget.pin(Cost { bytes: 29 << 20, descriptors: 0 });
-        let take_all =
-            |client: usize| std::iter::from_fn(|| clients[client].handshake_turn().now_or_never()?).collect();
+        let take_all = |client: usize| {
+            std::iter::from_fn(|| unconstrained(clients[client].handshake_turn()).now_or_never()?).collect()
+        };
         let mut turns: Vec<Permits<'_>> = take_all(0);
         assert_eq!(turns.len(), 10);
         turns.extend((1..20).flat_map(take_all));

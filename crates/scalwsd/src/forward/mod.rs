@@ -261,7 +261,7 @@ impl<'a> ForwardContext<'a> {
             SendError::new(Reason::NoBackend, status, "the selected backend is unavailable or has a fixed status")
         })?;
         self.charge.set_backend(pool.id);
-        if (plan.upgrade.is_some() || long_lived::is_upload(request)) && !self.charge.admits_long_lived() {
+        if (plan.upgrade.is_some() || long_lived::is_request(request)) && !self.charge.admits_long_lived() {
             return Err(SendError::nearly_full());
         }
 
@@ -310,7 +310,7 @@ impl<'a> ForwardContext<'a> {
             charge,
         };
         let upstream = attempts.run(request, record).await?;
-        if long_lived::is_download(request.method(), &upstream.response) && !charge.admits_long_lived() {
+        if long_lived::is_response(request.method(), &upstream.response) && !charge.admits_long_lived() {
             return Err(SendError::nearly_full());
         }
         Ok(upstream)

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use scalwsd::budget::Reservation;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -70,6 +71,11 @@ async fn fill(fixture: &Fixture, kind: LongLived, client: fn(u8) -> u8) -> Vec<T
     panic!("none was refused: {kind:?}, {} evictions, {} bytes", evictions(fixture), fixture.metric(MEMORY));
 }
 
+/// Returns memory that cannot be evicted, so that few connections fill a budget with a realistic headroom.
+fn other_traffic(fixture: &Fixture, bytes: u64) -> Reservation {
+    fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(bytes)
+}
+
 fn is_open(stream: &TcpStream) -> bool {
     stream.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }
@@ -78,9 +84,10 @@ fn is_open(stream: &TcpStream) -> bool {
 async fn a_full_site_refuses_long_lived_requests_keeps_those_it_has_serves_short_ones_and_recovers() {
     let clients: [fn(u8) -> u8; 2] = [|number| number, |_| 1];
     for (kind, client) in KINDS.into_iter().flat_map(|kind| clients.map(|client| (kind, client))) {
-        for (memory, descriptors) in [(4 * MIB, 1_000), (1024 * MIB, 200)] {
+        for (memory, descriptors) in [(64 * MIB, 1_000), (1024 * MIB, 200)] {
             let case = format!("{kind:?}, client {}, {descriptors} descriptors", client(2));
             let fixture = two_sites(memory, descriptors).await;
+            let _others = other_traffic(&fixture, 28 * MIB);
             let mut streams = fill(&fixture, kind, client).await;
             assert!(streams.len() >= 70, "{case}: {}", streams.len());
 
@@ -109,7 +116,7 @@ async fn a_full_proxy_admits_a_client_or_backend_below_its_share_at_the_expense_
         ("another backend behind a load balancer", |_| 1, |_| 1, "b.example"),
     ];
     for (name, heavy_client, light_client, light_host) in cases {
-        let fixture = two_sites(4 * MIB, 1_000).await;
+        let fixture = two_sites(1024 * MIB, 200).await;
         let heavy = fill(&fixture, TUNNEL, heavy_client).await;
 
         let mut light = Vec::new();
@@ -152,27 +159,27 @@ async fn a_burst_of_short_requests_loses_keep_alive_and_ends_no_tunnel() {
 
 #[tokio::test]
 async fn refused_http_2_clients_that_ignore_goaway_end_no_tunnel() {
-    let fixture = two_sites(16 * MIB, 1_000).await;
-    let _others = fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(4 * MIB);
+    let fixture = two_sites(64 * MIB, 1_000).await;
+    let _others = other_traffic(&fixture, 28 * MIB);
     let tunnels = fill(&fixture, TUNNEL, |number| number).await;
 
-    // These take twice the 512 KiB that are left.
+    // These take twice the 2 MiB that are left.
     let events = frame(HEADERS, END_STREAM | END_HEADERS, 1, &field_block("a.example", "/events", 0));
     let mut refused = Vec::new();
-    for client in 230..250 {
+    for client in 170..250 {
         let mut stream = connect_from(client, fixture.http).await;
         stream.write_all(&[preface(65_535), events.clone()].concat()).await.unwrap();
         while read_frame(&mut stream).await != DATA {}
         refused.push(stream);
     }
-    assert_eq!((refusals(&fixture, "nearly_full"), refusals(&fixture, "memory")), (21, 0));
+    assert_eq!((refusals(&fixture, "nearly_full"), refusals(&fixture, "memory")), (81, 0));
     assert!(tunnels.iter().all(is_open));
 }
 
 #[tokio::test]
 async fn stalled_handshakes_that_hold_every_turn_fail_no_other() {
     let fixture = two_sites(64 * MIB, 10_000).await;
-    let _others = fixture.worker.proxy.budget.accept([192, 0, 2, 1].into()).reserve(30 * MIB + 1);
+    let _others = other_traffic(&fixture, 30 * MIB + 1);
 
     // One client has ten turns.
     let mut stalled = Vec::new();
