@@ -29,6 +29,7 @@ fn policy(body: &mut PolicyBody) {
     let PolicyBody {
         basic,
         jwt,
+        oidc,
         external,
         request_headers,
         response_headers,
@@ -47,6 +48,10 @@ fn policy(body: &mut PolicyBody) {
     if let Some(jwt) = jwt {
         key_set(&mut jwt.keys);
         jwt.additional_issuers.iter_mut().for_each(|issuer| key_set(&mut issuer.keys));
+    }
+    if let Some(oidc) = oidc {
+        blank(&mut oidc.client_secret);
+        blank(&mut oidc.cookie_key);
     }
     if let Some(external) = external {
         external.target = Template::text("/");
@@ -103,6 +108,10 @@ mod tests {
         let body = json!({
             "basic": {"users": "CANARY"},
             "jwt": {"issuer": "a", "audiences": [], "keys": remote, "additionalIssuers": issuers},
+            "oidc": {
+                "issuer": "a", "pool": "a/b%3A1/c", "clientId": "a", "scope": "openid", "sessionSeconds": 1,
+                "clientSecret": "CANARY", "cookieKey": "CANARY",
+            },
             "external": {
                 "target": text, "requestHeaders": [["x-a", text]], "secretHeaders": "CANARY",
                 "extAuthz": {"requestHeaders": {"set": [["x-a", "CANARY"]]}},

@@ -97,12 +97,14 @@ impl Protections {
         self.checks.extend(policy.authentication().map(|method| match method {
             Authentication::Basic(_) => "basic authentication",
             Authentication::Jwt(_) => "JWT authentication",
+            Authentication::Oidc(_) => "an OIDC login",
             Authentication::External(_) => "external authentication",
         }));
 
         let has_several = policy.authentication().count() + usize::from(policy.allow.is_some()) > 1;
         let checks = [
             ("required claims", policy.jwt.as_ref().is_some_and(|jwt| !jwt.required_claims.is_empty())),
+            ("required claims of the login", policy.oidc.as_ref().is_some_and(|it| !it.required_claims.is_empty())),
             ("all of several checks (satisfy: all)", has_several && policy.satisfy == Satisfy::All),
             ("a rate or connection limit", policy.limits.is_some()),
             ("rules that deny or redirect requests", !policy.rules.is_empty()),

@@ -38,11 +38,12 @@ pub use body::listener::{
     AccessLogFormat, COMPRESSIBLE_TYPES, ClientLimits, Compression, ContentEncoding, Forwarded, ListenerBody,
     ListenerOptions, ListenerProtocol, TlsVersions, UnknownName,
 };
+pub use body::oidc::{OIDC_PATH_PREFIX, Oidc};
 pub use body::policy::{
     AuthExemption, AuthMethod, Authentication, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey,
     Limits, PolicyBody, Rate, RequiredClaim, ResponseHeader, Satisfy,
 };
-pub use body::pool::{BackendTls, MemberSource, PoolBody, Restriction, SubjectAltName, UpstreamProtocol};
+pub use body::pool::{BackendTls, MemberSource, OtherServers, PoolBody, Restriction, SubjectAltName, UpstreamProtocol};
 pub use body::route::{
     Action, ForwardAction, FragmentBody, ProxyProtocol, Recording, Redirect, RedirectPath, RouteAction, Share, Span,
     Timeouts, ToHttps,

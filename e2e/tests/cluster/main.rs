@@ -3,6 +3,7 @@
 mod acme;
 mod api_script;
 mod benches;
+mod browser;
 mod charts;
 mod clients;
 mod control_plane;

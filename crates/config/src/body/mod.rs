@@ -5,6 +5,7 @@ pub(crate) mod changes;
 pub(crate) mod forwarding;
 pub(crate) mod host;
 pub(crate) mod listener;
+pub(crate) mod oidc;
 pub(crate) mod policy;
 pub(crate) mod pool;
 mod references;
@@ -100,14 +101,15 @@ impl Body {
             Body::Pool(PoolBody { tls: Some(BackendTls { ca_bundle: Some(digest), .. }), .. }) => {
                 vec![digest.clone()]
             }
-            Body::Policy(PolicyBody { basic, external, jwt, request_headers, .. }) => {
+            Body::Policy(PolicyBody { basic, external, jwt, oidc, request_headers, .. }) => {
                 let users = basic.iter().map(|basic| &basic.users);
                 let headers = external.iter().flat_map(|external| &external.secret_headers).chain(request_headers);
                 let keys = jwt.iter().flat_map(|jwt| jwt.key_sets()).filter_map(|keys| match keys {
                     Jwks::File(digest) => Some(digest),
                     Jwks::Remote { .. } => None,
                 });
-                let digests: BTreeSet<_> = users.chain(headers).chain(keys).cloned().collect();
+                let login = oidc.iter().flat_map(|oidc| [&oidc.client_secret, &oidc.cookie_key]);
+                let digests: BTreeSet<_> = users.chain(headers).chain(keys).chain(login).cloned().collect();
                 digests.into_iter().collect()
             }
             _ => Vec::new(),

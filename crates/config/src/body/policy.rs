@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use super::challenge::is_challenge_path;
 use super::is_default;
-use crate::{HeaderChanges, Network, PoolName, Rule, SecretDigest, Template, UrlTemplate};
+use crate::{HeaderChanges, Network, Oidc, PoolName, Rule, SecretDigest, Template, UrlTemplate};
 
 /// The checks that a request must pass. Routes that reference the same policy share its counters.
 ///
-/// The order is `deny`, `limits`, the `cors` preflight, `rules`, then `allow`, `basic`, `jwt` and `external` according
-/// to `satisfy`.
+/// The order is `deny`, `limits`, the `cors` preflight, `rules`, then `allow`, `basic`, `jwt`, `oidc` and `external`
+/// according to `satisfy`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PolicyBody {
@@ -28,7 +28,7 @@ pub struct PolicyBody {
     /// External authentication.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external: Option<ExternalAuth>,
-    /// Whether all or any of `allow`, `basic`, `jwt` and `external` must pass.
+    /// Whether all or any of `allow`, `basic`, `jwt`, `oidc` and `external` must pass.
     #[serde(default, skip_serializing_if = "is_default")]
     pub satisfy: Satisfy,
     /// Limits per client.
@@ -40,6 +40,9 @@ pub struct PolicyBody {
     /// Bearer token validation. It takes part in `satisfy`, between `basic` and `external`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwt: Option<Box<Jwt>>,
+    /// An OpenID Connect login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oidc: Option<Box<Oidc>>,
     /// The first rule that matches responds, before the access controls of this policy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<Rule>,
@@ -59,6 +62,7 @@ impl PolicyBody {
         let PolicyBody {
             basic,
             jwt,
+            oidc,
             external,
             deny: _,
             allow: _,
@@ -72,6 +76,7 @@ impl PolicyBody {
         let methods = [
             basic.as_ref().map(Authentication::Basic),
             jwt.as_deref().map(Authentication::Jwt),
+            oidc.as_deref().map(Authentication::Oidc),
             external.as_ref().map(Authentication::External),
         ];
         methods.into_iter().flatten()
@@ -101,6 +106,8 @@ pub enum Authentication<'a> {
     Basic(&'a BasicAuth),
     /// A JSON Web Token.
     Jwt(&'a Jwt),
+    /// The session of an OpenID Connect login.
+    Oidc(&'a Oidc),
     /// The approval of a service.
     External(&'a ExternalAuth),
 }
@@ -248,7 +255,7 @@ pub struct Limits {
 pub enum LimitKey {
     /// The request header with this lowercase name.
     Header(String),
-    /// This claim of the token that the same policy has validated. The limits then apply after its access controls.
+    /// This claim of the token or session that the same policy has validated. The limits then apply after its access controls.
     Claim(String),
 }
 

@@ -91,6 +91,20 @@ pub struct PoolBody {
     /// Limits the members that get requests, for a server that a tenant names in a URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restriction: Option<Restriction>,
+    /// Set for an OpenID provider, whose metadata may name other servers. They are verified with the CAs of `tls`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_servers: Option<Box<OtherServers>>,
+}
+
+/// The permission for servers whose names only the proxy learns.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct OtherServers {
+    /// The hosts that are allowed whatever they resolve to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trusted_hosts: Vec<String>,
+    /// Applies to any other host.
+    pub restriction: Restriction,
 }
 
 /// Requests fail unless the member's address is in `allow`, or only in member sets of `namespace`, or public and in no

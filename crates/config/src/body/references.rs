@@ -35,6 +35,7 @@ impl Body {
                     match method {
                         Authentication::Basic(_) => {}
                         Authentication::Jwt(jwt) => named.add(Kind::Pool, jwt.key_sets().filter_map(Jwks::pool)),
+                        Authentication::Oidc(oidc) => named.add(Kind::Pool, [&oidc.pool]),
                         Authentication::External(external) => named.add(Kind::Pool, &external.pool),
                     }
                 }

@@ -176,7 +176,7 @@ impl Converter<'_> {
             (None, Some(dns)) => MemberSource::Dns { host: dns.host.clone(), port: dns.port },
             _ => return Err(": exactly one of members and dns must be set".to_owned()),
         };
-        let body = PoolBody { members, protocol: pool.protocol, tls: None, restriction: None };
+        let body = PoolBody { members, protocol: pool.protocol, tls: None, restriction: None, other_servers: None };
         self.put(Kind::Pool, name.to_name(), None, &Body::Pool(body))
     }
 

@@ -7,7 +7,9 @@ use super::options::{
 use super::rules::check_rules;
 use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, KEPT_BODY_BYTES_MAX};
 use crate::text::{changeable_header, claim_name, header_name, header_value, is_token, sent_authority};
-use crate::{Authentication, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody};
+use crate::{
+    Authentication, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, Oidc, PolicyBody, RequiredClaim,
+};
 
 pub(super) fn check_policy(policy: &PolicyBody) -> Checked {
     for method in policy.authentication() {
@@ -16,10 +18,12 @@ pub(super) fn check_policy(policy: &PolicyBody) -> Checked {
                 each("basic", [basic], |basic| header_value(&basic.realm).and(digest("users", &basic.users)))?;
             }
             Authentication::Jwt(jwt) => each("jwt", [jwt], check_jwt)?,
+            Authentication::Oidc(oidc) => each("oidc", [oidc], check_oidc)?,
             Authentication::External(external) => each("external", [external], check_external)?,
         }
     }
-    each("limits", &policy.limits, |limits| check_limits(limits, policy.jwt.is_some()))?;
+    let has_claims = policy.jwt.is_some() || policy.oidc.is_some();
+    each("limits", &policy.limits, |limits| check_limits(limits, has_claims))?;
     each("cors", &policy.cors, check_cors)?;
     check_rules(&policy.rules)?;
     policy.request_headers.iter().try_for_each(|file| digest("requestHeaders", file))?;
@@ -29,14 +33,25 @@ pub(super) fn check_policy(policy: &PolicyBody) -> Checked {
     })
 }
 
-fn check_jwt(jwt: &Jwt) -> Checked {
-    at_most("claimHeaders", jwt.claim_headers.len(), HEADER_CHANGES_MAX)?;
-    each("claimHeaders", &jwt.claim_headers, |(claim, header)| {
-        claim_name(claim).and_then(|()| changeable_header(header))
-    })?;
-    each("requiredClaims", &jwt.required_claims, |one| {
+fn check_claim_rules(headers: &[(String, String)], required: &[RequiredClaim]) -> Checked {
+    at_most("claimHeaders", headers.len(), HEADER_CHANGES_MAX)?;
+    each("claimHeaders", headers, |(claim, header)| claim_name(claim).and_then(|()| changeable_header(header)))?;
+    each("requiredClaims", required, |one| {
         claim_name(&one.claim).and(must(!one.values.is_empty(), "a value is required"))
-    })?;
+    })
+}
+
+fn check_oidc(oidc: &Oidc) -> Checked {
+    must(oidc.issuer.starts_with("https://"), "issuer: must start with https://")?;
+    must(!oidc.client_id.is_empty(), "clientId: must not be empty")?;
+    must(oidc.session_seconds > 0, "sessionSeconds: must be at least 1")?;
+    digest("clientSecret", &oidc.client_secret)?;
+    digest("cookieKey", &oidc.cookie_key)?;
+    check_claim_rules(&oidc.claim_headers, &oidc.required_claims)
+}
+
+fn check_jwt(jwt: &Jwt) -> Checked {
+    check_claim_rules(&jwt.claim_headers, &jwt.required_claims)?;
     each("cookie", &jwt.cookie, |name| must(is_token(name), "not a valid token (RFC 6265 section 4.1.1)"))?;
     jwt.issuers().try_for_each(|issuer| check_issuer(&issuer))
 }
@@ -78,10 +93,10 @@ fn check_external(external: &ExternalAuth) -> Checked {
     must(ext_authz.body_bytes <= KEPT_BODY_BYTES_MAX, "extAuthz.bodyBytes: must be at most 1 MiB")
 }
 
-fn check_limits(limits: &Limits, has_jwt: bool) -> Checked {
+fn check_limits(limits: &Limits, has_claims: bool) -> Checked {
     each("key", &limits.key, |key| match key {
         LimitKey::Header(name) => header_name(name),
-        LimitKey::Claim(name) => claim_name(name).and(must(has_jwt, "a claim requires jwt")),
+        LimitKey::Claim(name) => claim_name(name).and(must(has_claims, "a claim requires jwt or oidc")),
     })?;
     at_most("rates", limits.rates.len(), 4)?;
     each("rates", &limits.rates, |rate| {

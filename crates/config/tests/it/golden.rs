@@ -211,13 +211,18 @@ fn a_full_fragment() {
 fn pools_certificates_and_policies() {
     let origin = r#"{"origin":[{"kind":"Ingress","namespace":"demo","name":"shop"}],"body":"#;
     let set = MemberSetName { namespace: "demo".into(), service: "web".into(), port: 80, transport: Transport::Tcp };
-    let body =
-        PoolBody { members: MemberSource::Set(set), protocol: UpstreamProtocol::Http1, tls: None, restriction: None };
+    let body = PoolBody {
+        members: MemberSource::Set(set),
+        protocol: UpstreamProtocol::Http1,
+        tls: None,
+        restriction: None,
+        other_servers: None,
+    };
     let wanted = format!(r#"{origin}{{"members":{{"set":"demo/web:80/tcp"}}}}}}"#);
     check(Kind::Pool, pool().to_name(), None, Body::Pool(body), &wanted);
     let tls = Some(BackendTls { server_name: "up.io".into(), ca_bundle: Some(digest()), ..BackendTls::default() });
     let members = MemberSource::Dns { host: "up.io".into(), port: 443 };
-    let body = PoolBody { members, protocol: UpstreamProtocol::H2, tls, restriction: None };
+    let body = PoolBody { members, protocol: UpstreamProtocol::H2, tls, restriction: None, other_servers: None };
     let wanted = format!(
         r#"{origin}{{"members":{{"dns":{{"host":"up.io","port":443}}}},"protocol":"h2","tls":{{"serverName":"up.io","caBundle":"{}"}}}}}}"#,
         digest()

@@ -420,6 +420,7 @@ fn body() -> impl Strategy<Value = Body> {
             protocol: UpstreamProtocol::H2,
             tls,
             restriction: None,
+            other_servers: None,
         })
     });
     prop_oneof![4 => fragment, 2 => host, 1 => certificate, 1 => policy, 1 => pool]

@@ -24,6 +24,8 @@ pub enum EarlyResponse {
     NoHttps,
     #[error("the host is not live")]
     HostNotLive,
+    #[error("the path is reserved for OIDC logins and logouts")]
+    LoginPath,
     #[error("{}", MatchError::Ambiguous)]
     AmbiguousRoute,
     #[error(transparent)]
@@ -88,6 +90,7 @@ impl EarlyResponse {
             EarlyResponse::Rule(response) => configured(response.status),
             EarlyResponse::LowercaseMethod
             | EarlyResponse::InvalidPath(_)
+            | EarlyResponse::LoginPath
             | EarlyResponse::AmbiguousRoute
             | EarlyResponse::AmbiguousRule
             | EarlyResponse::TooManyInterpretations
@@ -121,6 +124,7 @@ impl EarlyResponse {
             EarlyResponse::OverBudget(_) => Reason::RegexBudget,
             EarlyResponse::TlsOnly => Reason::TlsOnly,
             EarlyResponse::Blocked | EarlyResponse::OnDenyList | EarlyResponse::NotOnAllowList => Reason::Address,
+            EarlyResponse::LoginPath => Reason::Oidc,
             EarlyResponse::NoHost => Reason::NoHost,
             EarlyResponse::NoRoute => Reason::NoRoute,
             EarlyResponse::OtherListener | EarlyResponse::NoHttps => Reason::Misdirected,

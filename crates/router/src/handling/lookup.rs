@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use config::{HostBody, HostOptions, HostTls, MatchBudget};
+use config::{HostBody, HostOptions, HostTls, MatchBudget, OIDC_PATH_PREFIX};
 use http::HeaderMap;
 
 use super::EarlyResponse;
@@ -121,6 +121,9 @@ pub fn find_route<'t, F, H: HostSettings, E: Environment<F, H>>(
         return Err(EarlyResponse::NoHttps.into());
     } else if settings.and_then(|settings| settings.options()).is_none() {
         return Err(EarlyResponse::HostNotLive.into());
+    }
+    if path.starts_with(OIDC_PATH_PREFIX) {
+        return Err(EarlyResponse::LoginPath.into());
     }
     let access = |fragment: &Fragment<F>, claim| environment.access(fragment, claim);
     let route = |method| host.route_by_access(method, &path, request.headers, request.query, request.budget, access);

@@ -45,6 +45,8 @@ reasons! {
     External = "external",
     /// A missing or invalid bearer token.
     Jwt = "jwt",
+    /// The request has no valid session, or is a step of an OpenID Connect login or logout.
+    Oidc = "oidc",
     /// A rule of a policy responded, with any status.
     Rule = "rule",
     /// Matching regexes took too many steps.
@@ -73,6 +75,8 @@ reasons! {
     ExternalError = "external_error",
     /// The keys for bearer tokens are unavailable.
     JwtError = "jwt_error",
+    /// The OpenID provider is unavailable or returned an invalid response.
+    OidcError = "oidc_error",
     /// Subrequests lead back to the proxy.
     Loop = "loop",
     /// A request for authentication or keys is for a host that namespaces share.

@@ -121,6 +121,8 @@ pub enum Need {
     Password,
     /// A valid bearer token.
     Token,
+    /// The session cookie of an OIDC login.
+    Session,
     /// 2xx from the authentication service.
     Approval,
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use config::{
-    Authentication, ExternalAuth, Jwks, Jwt, JwtIssuer, Kind, LimitKey, Network, ObjectRef, PolicyBody, RouteAction,
+    Authentication, ExternalAuth, Jwks, Jwt, JwtIssuer, Kind, LimitKey, Network, ObjectRef, Oidc, PolicyBody,
+    RequiredClaim, RouteAction,
 };
 use router::{Check, CheckedRequest, EarlyResponse, Networks, Pending, Reason, RequestInfo, cors};
 
@@ -177,6 +178,7 @@ impl<'a> Explainer<'a> {
                     Ok(Condition { any_of: vec![Need::Password], otherwise })
                 }
                 Authentication::Jwt(jwt) => Ok(self.jwt(jwt, origin)),
+                Authentication::Oidc(oidc) => Ok(self.oidc(oidc, origin, info)),
                 Authentication::External(external) => self.external(external, origin, info),
             });
         }
@@ -210,18 +212,25 @@ impl<'a> Explainer<'a> {
         };
         let mut detail = Vec::from_iter(jwt.issuers().map(describe)).join("; or ");
         detail.extend(jwt.cookie.iter().map(|name| format!("; also from cookie {name}")));
-        let required = jwt.required_claims.iter();
-        detail.extend(
-            required.map(|one| {
-                format!("; 403 unless {} has {}", one.claim, Vec::from_iter(one.values.clone()).join(" or "))
-            }),
-        );
-        detail.extend(jwt.claim_headers.iter().map(|(claim, header)| format!("; {claim} sets {header}")));
+        detail += &claim_rules(&jwt.required_claims, &jwt.claim_headers);
         self.record(Stage::Policy, "JWT", origin, detail);
         Condition {
             any_of: vec![Need::Token],
             otherwise: Outcome::response(Reason::Jwt, 401, "missing or invalid bearer token"),
         }
+    }
+
+    fn oidc(&mut self, oidc: &Oidc, origin: &[ObjectRef], info: &RequestInfo<'_>) -> Condition {
+        let mut detail = format!("issuer {}, client {}", oidc.issuer, oidc.client_id);
+        if let Some(policy) = origin.first() {
+            let path = Oidc::callback_path(&policy.namespace, &policy.name);
+            detail += &format!(", redirect URI https://{}{path}", info.authority);
+        }
+        detail += &claim_rules(&oidc.required_claims, &oidc.claim_headers);
+        self.record(Stage::Policy, "OIDC login", origin, detail);
+
+        let why = "no valid session; a page navigation is redirected to the provider instead";
+        Condition { any_of: vec![Need::Session], otherwise: Outcome::response(Reason::Oidc, 401, why) }
     }
 
     fn external(
@@ -250,6 +259,18 @@ impl<'a> Explainer<'a> {
     }
 }
 
+/// Describes what a policy does with claims, each rule after a semicolon.
+fn claim_rules(required: &[RequiredClaim], headers: &[(String, String)]) -> String {
+    let mut text = String::new();
+    for RequiredClaim { claim, values } in required {
+        text += &format!("; 403 unless {claim} has {}", Vec::from_iter(values.clone()).join(" or "));
+    }
+    for (claim, header) in headers {
+        text += &format!("; {claim} sets {header}");
+    }
+    text
+}
+
 /// Names what a policy configures. Header values are omitted, because they may be credentials.
 fn contents(body: &PolicyBody) -> String {
     let PolicyBody {
@@ -261,6 +282,7 @@ fn contents(body: &PolicyBody) -> String {
         limits,
         cors,
         jwt,
+        oidc,
         rules,
         request_headers,
         response_headers,
@@ -276,6 +298,7 @@ fn contents(body: &PolicyBody) -> String {
         (allow.is_some(), "allow list"),
         (basic.is_some(), "basic auth"),
         (jwt.is_some(), "JWT"),
+        (oidc.is_some(), "OIDC login"),
         (external.is_some(), "external auth"),
         (request_headers.is_some(), "request headers"),
         (!response_headers.is_empty(), response_header_names.as_str()),

@@ -38,6 +38,7 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
                     host: &host,
                     fragment: found.fragment.name(),
                     rewrites_path: false,
+                    login_cookies: None,
                 },
                 &mut UnreadBody::default(),
                 &mut Vec::new(),

@@ -1,4 +1,4 @@
-//! Defines the benchmark cases. All use the same request, so only the configuration differs.
+//! Defines the benchmark cases. All use the same request, apart from the cookies of a session.
 
 use std::net::Ipv4Addr;
 
@@ -7,6 +7,7 @@ use http::Request;
 use serde_json::{Value, json};
 
 use crate::fixture::{self, Edit, Fixture};
+use crate::login;
 
 const NETWORKS: usize = 2_000;
 const MATCHES: usize = 60;
@@ -16,10 +17,12 @@ const USERS: &str = "ali:$2y$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBF
 pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) fixture: Fixture,
-    /// Such a case cannot be measured without sockets.
-    pub(crate) uses_external_auth: bool,
+    /// Whether the case cannot be measured without sockets.
+    pub(crate) needs_sockets: bool,
     /// The number of hosts that receive requests.
     hosts: usize,
+    /// The `Cookie` header.
+    cookie: Option<String>,
 }
 
 /// All cases; the first is `none`.
@@ -29,11 +32,17 @@ pub(crate) async fn all(backend: &str, hosts: usize) -> Vec<Case> {
     let (mut guarded, mut routes) = (Vec::new(), vec![("/", route(None))]);
     for (name, path, body) in policies(&none.fixture) {
         let mut case = Case::new(name, backend, 1).await;
-        case.uses_external_auth = body.get("external").is_some();
+        case.needs_sockets = body.get("external").is_some();
         case.load([fixture::policy("p", &body), case.routes(0, vec![("/", route(Some("p")))])]).await;
         guarded.push(case);
         routes.push((path, route(Some(&path[1..]))));
         beside.load([fixture::policy(&path[1..], &body), beside.routes(0, routes.clone())]).await;
+    }
+    for groups in [3, 200] {
+        let mut case = Case::new(&format!("OIDC session with {groups} groups"), backend, 1).await;
+        case.cookie = Some(login::log_in(&mut case.fixture, &domain(0), groups).await);
+        case.needs_sockets = true;
+        guarded.push(case);
     }
     let mut matches = Case::new("60 matches on one path, the last wins", backend, 1).await;
     matches.load([by_header(matches.fixture.http)]).await;
@@ -68,7 +77,8 @@ fn policies(fixture: &Fixture) -> [(&'static str, &'static str, Value); 5] {
 impl Case {
     /// Creates `hosts` hosts with one plain route each.
     async fn new(name: &str, backend: &str, hosts: usize) -> Case {
-        let mut case = Case { name: name.to_owned(), fixture: Fixture::new().await, uses_external_auth: false, hosts };
+        let mut case =
+            Case { name: name.to_owned(), fixture: Fixture::new().await, needs_sockets: false, hosts, cookie: None };
         case.fixture.members("app", &[backend]);
         case.fixture.write_key(USERS);
         let mut edits = vec![fixture::pool("app", UpstreamProtocol::Http1)];
@@ -96,11 +106,14 @@ impl Case {
     }
 
     pub(crate) fn request(&self, number: usize) -> Request<String> {
-        let request = Request::get("/shop/items?page=2")
+        let mut request = Request::get("/shop/items?page=2")
             .header("host", self.host(number))
             .header("authorization", "Basic YWxpOm9wZW4gc2VzYW1l")
             .header("origin", "https://app.example.com")
             .header("x-version", format!("v{MATCHES}"));
+        if let Some(cookie) = &self.cookie {
+            request = request.header("cookie", cookie);
+        }
         request.body(String::new()).unwrap()
     }
 }

@@ -6,10 +6,20 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a bench prints its figures, and fails by panicking")]
 
 mod alone;
+#[allow(dead_code, reason = "the tests use more of it")]
+#[path = "../../tests/it/backend.rs"]
+mod backend;
 mod cases;
+#[allow(dead_code, reason = "the tests use more of it")]
+#[path = "../../tests/it/client.rs"]
+mod client;
 #[allow(dead_code, reason = "the tests use more of it")]
 #[path = "../../tests/it/fixture.rs"]
 mod fixture;
+mod login;
+#[allow(dead_code, reason = "the tests use more of it")]
+#[path = "../../tests/it/policy/oidc/provider.rs"]
+mod provider;
 mod sockets;
 
 use std::time::{Duration, Instant};
@@ -64,7 +74,7 @@ async fn measure(case: &Case, others: &Runtime, round: usize, requests: usize) -
     let (cpu, wall) = (thread_cpu(), Instant::now());
     others.spawn(clients).await.unwrap();
     let (cpu, wall) = (each(thread_cpu() - cpu, requests), each(wall.elapsed(), requests));
-    let alone = if case.uses_external_auth { None } else { Some(alone::cpu(case, numbers(requests * 10)).await) };
+    let alone = if case.needs_sockets { None } else { Some(alone::cpu(case, numbers(requests * 10)).await) };
     Sample { cpu, wall, alone: alone.map(|time| each(time, requests * 10)) }
 }
 

@@ -12,15 +12,15 @@ use arc_swap::ArcSwap;
 use config::HostOptions;
 use http::request::Parts;
 use http::{Response, StatusCode};
-use router::{Hop, MatchBudget, Reason, RequestInfo};
+use router::{EarlyResponse, Hop, MatchBudget, Reason, RequestInfo};
 use tokio::sync::watch;
 
 use self::action::Exchange;
-use self::routing::{Routed, Target};
+use self::routing::{Routed, Target, Unrouted};
 use crate::budget::{Budget, Charge, EVICTED};
 use crate::forward::{denied, grpc};
 use crate::peer::{OpenConnections, Peer};
-use crate::policy::{Admission, AdmissionRequest, Denial, expand_headers};
+use crate::policy::{Admission, AdmissionRequest, Denial, LoginCookies, expand_headers};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::compression;
 use crate::protocol::headers::subrequest::Subrequest;
@@ -121,6 +121,9 @@ impl Handler {
         let listener = &**snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by);
         let options = &listener.options;
         let client = peer.first_hop(&options.forwarding, &head.headers);
+        if let Some(cookies) = LoginCookies::take(&mut head.headers) {
+            head.extensions.insert(cookies);
+        }
         let mut record = self.begin(peer, client, head, &body, charge, options);
 
         let sni_host = routing::sni_host(&snapshot, peer);
@@ -147,7 +150,12 @@ impl Handler {
             Err(unrouted) => {
                 let origin = peer.origin(client, &authority, &options.forwarding, head.version, None);
                 let path = router::normalize(head.uri.path()).unwrap_or_default();
-                decoration.expand(&origin.request_info(head, &path, None, &budget));
+                let info = origin.request_info(head, &path, None, &budget);
+                decoration.expand(&info);
+                if let Unrouted::Early(EarlyResponse::LoginPath) = unrouted {
+                    let response = Box::pin(respond_to_login(&snapshot, &origin, &info, head, charge)).await;
+                    return decoration.apply(denied(record, response));
+                }
                 return decoration.apply(unrouted.respond(record, head.version, || self.is_healthy()));
             }
         };
@@ -199,7 +207,8 @@ impl Handler {
         body.charge_to(charge);
         let telemetry = Arc::clone(&self.proxy.telemetry);
         let mut record = RequestRecord::new(telemetry, Arc::clone(peer), head, client.address, options.access_log);
-        record.head_memory = charge.reserve_head(request_memory(&head.uri, &head.headers));
+        let login_cookies = head.extensions.get().map_or(0, LoginCookies::memory);
+        record.head_memory = charge.reserve_head(request_memory(&head.uri, &head.headers) + login_cookies);
         record
     }
 }
@@ -277,7 +286,9 @@ async fn admit(
     let info = origin.request_info(head, path, found.captures.as_ref(), routed.budget);
     admission.expand_response_headers(&info);
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
-    let request = AdmissionRequest { info, origin, host: routed.host, fragment: found.fragment.name(), rewrites_path };
+    let login_cookies = head.extensions.get();
+    let fragment = found.fragment.name();
+    let request = AdmissionRequest { info, origin, host: routed.host, fragment, rewrites_path, login_cookies };
     let decided = if route.checks.policies().is_empty() {
         // Nothing waits, so the request needs no further accounting.
         Some(admission.decide(&request, body, &mut record.slots).await)
@@ -297,5 +308,23 @@ async fn admit(
     record.id = admission.request_id();
     // No result is reliable once the budget is spent.
     routed.budget.check()?;
-    decided.unwrap_or_else(|| Err(Denial::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, EVICTED)))
+    decided.unwrap_or_else(|| Err(evicted()))
+}
+
+/// Returns the response to the callback or logout of an OIDC login.
+async fn respond_to_login(
+    snapshot: &Snapshot,
+    origin: &Origin<'_>,
+    info: &RequestInfo<'_>,
+    head: &Parts,
+    charge: &Charge,
+) -> Denial {
+    if origin.options.blocked.contains(info.client) {
+        return EarlyResponse::Blocked.into();
+    }
+    charge.unless_evicted(pin!(snapshot.logins.respond(info, head.extensions.get()))).await.unwrap_or_else(evicted)
+}
+
+fn evicted() -> Denial {
+    Denial::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, EVICTED)
 }

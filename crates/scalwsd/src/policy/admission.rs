@@ -8,7 +8,7 @@ use router::{CheckedRequest, EarlyResponse, Pending, RequestInfo};
 use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
 use super::header_changes::{HeaderChanges, expand_headers, header_value};
-use super::jwt::bearer_token;
+use super::jwt::{Claims, bearer_token};
 use super::limits::Counted;
 use super::{AdmissionRequest, Authenticator, Denial, PolicyState, RouteChecks, Slot};
 use crate::clock;
@@ -144,15 +144,24 @@ impl<'a> Admission<'a> {
         let checks = self.checks;
         let policy = &checks.policies()[at].payload;
         let RequestInfo { client, headers, .. } = incoming.info;
+        let mut count_by = |valid: &Claims| {
+            if let Some(hash) = policy.limits.as_ref().and_then(|limits| limits.hash_claim(valid)) {
+                *claim = Some((at, hash));
+            }
+        };
         match authenticator {
             Authenticator::Basic(basic) => basic.check(headers, client).await,
             Authenticator::Jwt(jwt) => {
                 let valid = Box::pin(jwt.check(headers)).await?;
                 self.auth_output.add_claims(jwt.headers(&valid)?);
                 self.has_valid_token |= bearer_token(headers).is_some();
-                if let Some(hash) = policy.limits.as_ref().and_then(|limits| limits.hash_claim(&valid)) {
-                    *claim = Some((at, hash));
-                }
+                count_by(&valid);
+                Ok(())
+            }
+            Authenticator::Oidc(oidc) => {
+                let valid = oidc.check(&incoming.info, incoming.login_cookies).await?;
+                self.auth_output.add_claims(oidc.headers(&valid)?);
+                count_by(&valid);
                 Ok(())
             }
             Authenticator::External(external) => {
@@ -220,8 +229,9 @@ impl<'a> Admission<'a> {
     }
 
     fn claim_names(&self) -> impl Iterator<Item = &HeaderName> {
-        let tokens = self.authenticators().filter(|(_, authenticator)| matches!(authenticator, Authenticator::Jwt(_)));
-        tokens.flat_map(|(_, authenticator)| authenticator.identity_headers())
+        let with_claims =
+            self.authenticators().filter(|(_, one)| matches!(one, Authenticator::Jwt(_) | Authenticator::Oidc(_)));
+        with_claims.flat_map(|(_, authenticator)| authenticator.identity_headers())
     }
 
     /// Returns the request headers that the policies set or remove.

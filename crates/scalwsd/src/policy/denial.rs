@@ -65,9 +65,19 @@ impl Denial {
         self
     }
 
-    /// Combines denials for `satisfy: any`: keeps all challenges and prefers any other status to 403.
+    /// Returns whether this says more than that the client lacks credentials for a token or a login: it starts the
+    /// login, or the user is known and lacks a claim, or the issuer is unavailable.
+    fn is_decisive(&self) -> bool {
+        matches!(self.reason, Reason::Jwt | Reason::JwtError | Reason::Oidc | Reason::OidcError)
+            && self.status != StatusCode::UNAUTHORIZED
+    }
+
+    /// Combines denials for `satisfy: any`: keeps all challenges, and prefers a decisive denial, and then any other
+    /// status to 403.
     pub(super) fn after(mut self, earlier: Option<Denial>) -> Denial {
         match earlier {
+            Some(earlier) if earlier.is_decisive() => return earlier,
+            Some(_) if self.is_decisive() => {}
             Some(earlier) if earlier.status == self.status => drop(self.headers.splice(..0, earlier.headers)),
             Some(earlier) if self.status == StatusCode::FORBIDDEN => return earlier,
             _ => {}

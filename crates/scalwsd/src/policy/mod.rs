@@ -10,7 +10,10 @@ mod external;
 mod header_changes;
 mod jwt;
 mod limits;
+mod logins;
+mod oidc;
 mod rate_limit_store;
+mod remote;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +33,9 @@ pub(crate) use self::header_changes::expand_headers;
 use self::jwt::{Jwt, KeyCaches};
 pub use self::limits::Slot;
 use self::limits::{Counters, Limits};
+pub use self::logins::Logins;
+pub use self::oidc::LoginCookies;
+use self::oidc::{MetadataCaches, Oidc};
 pub use self::rate_limit_store::{RateLimitStore, StoreSettings};
 use crate::protocol::headers::Origin;
 use crate::resource::{Fault, Keys};
@@ -55,6 +61,7 @@ pub struct PolicyState {
 enum Authenticator {
     Basic(Box<Basic>),
     Jwt(Box<Jwt>),
+    Oidc(Box<Oidc>),
     External(Box<External>),
 }
 
@@ -63,7 +70,8 @@ impl Authenticator {
     fn identity_headers(&self) -> &[HeaderName] {
         match self {
             Authenticator::Basic(_) => &[],
-            Authenticator::Jwt(jwt) => &jwt.header_names,
+            Authenticator::Jwt(jwt) => &jwt.claim_rules.header_names,
+            Authenticator::Oidc(oidc) => &oidc.claim_rules.header_names,
             Authenticator::External(external) => &external.response_headers,
         }
     }
@@ -76,6 +84,8 @@ pub struct Policies {
     counters: Arc<Counters>,
     verifiers: Verifiers,
     key_caches: KeyCaches,
+    metadata_caches: MetadataCaches,
+    pub(crate) logins: Logins,
 }
 
 impl Policies {
@@ -94,7 +104,8 @@ impl Policies {
         store: &Arc<RateLimitStore>,
     ) -> Result<(), Fault> {
         // Keeps the login and key caches alive until the new policy references them.
-        let _before = self.live.remove(&name.to_name());
+        let _before = self.get(name);
+        self.remove(name);
 
         let mut authenticators = Vec::new();
         for method in body.authentication() {
@@ -104,6 +115,11 @@ impl Policies {
                 }
                 Authentication::Jwt(jwt) => {
                     Authenticator::Jwt(Jwt::build(jwt, pools, keys, &mut self.key_caches)?.into())
+                }
+                Authentication::Oidc(oidc) => {
+                    let limit_key = body.limits.as_ref().and_then(|limits| limits.key.as_ref());
+                    let oidc = Oidc::build(name, oidc, limit_key, pools, keys, &mut self.metadata_caches)?;
+                    Authenticator::Oidc(oidc.into())
                 }
                 Authentication::External(auth) => Authenticator::External(External::build(auth, pools, keys)?.into()),
             });
@@ -116,13 +132,16 @@ impl Policies {
             cors: body.cors.as_ref().map(Cors::build).transpose()?.map(Box::new),
             headers: HeaderChanges::build(body, keys)?.map(Box::new),
         };
-        let policy = Policy::new(name, body, state).map_err(Fault::invalid)?;
-        self.live.insert(name.to_name(), Arc::new(policy));
+        let policy = Arc::new(Policy::new(name, body, state).map_err(Fault::invalid)?);
+        self.logins.add(&policy);
+        self.live.insert(name.to_name(), policy);
         Ok(())
     }
 
     pub(crate) fn remove(&mut self, name: &PolicyName) {
-        self.live.remove(&name.to_name());
+        let name = name.to_name();
+        self.live.remove(&name);
+        self.logins.remove(&name);
     }
 }
 
@@ -138,6 +157,8 @@ pub struct AdmissionRequest<'a> {
     pub fragment: &'a Name,
     /// Whether the route rewrites the path.
     pub rewrites_path: bool,
+    /// The cookies of OIDC logins, which `info` lacks.
+    pub login_cookies: Option<&'a LoginCookies>,
 }
 
 /// Routes an authentication subrequest within the host of the original request.

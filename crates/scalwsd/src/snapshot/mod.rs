@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use config::{HostOptions, ListenerName};
 
+use crate::policy::Logins;
 use crate::tls::Termination;
 use crate::tls::certificate::Candidates;
 use crate::tls::client_auth::ClientAuth;
@@ -91,6 +92,8 @@ pub struct Snapshot {
     pub listeners: BTreeMap<ListenerName, Arc<Listener>>,
     /// The responses to ACME challenges.
     pub challenges: Challenges,
+    /// The policies with an OIDC login.
+    pub logins: Logins,
 }
 
 /// How a host handles TLS handshakes.

@@ -12,6 +12,7 @@ mod locality;
 pub mod member;
 pub mod member_sets;
 mod member_stream;
+mod other_servers;
 mod outliers;
 mod proxy_protocol;
 mod restriction;
@@ -47,6 +48,7 @@ pub use fallback::Fallback;
 pub use lease::Lease;
 pub use locality::Locality;
 use member_sets::Targets;
+pub use other_servers::OtherServers;
 pub use outliers::OutlierMetrics;
 pub use proxy_protocol::ProxyHeader;
 pub use restriction::Restriction;
@@ -75,6 +77,8 @@ pub struct Pool {
     pub fallback: Option<Fallback>,
     /// Limits the members that get requests.
     pub restriction: Option<Box<Restriction>>,
+    /// Set for an OpenID provider.
+    pub other_servers: Option<Box<OtherServers>>,
     /// The upstream TLS settings.
     pub tls: Option<Box<MemberTls>>,
     /// Charged for the buffered bodies of requests to this pool.

@@ -52,7 +52,7 @@ impl KnownAddresses {
 }
 
 /// The runtime form of [`config::Restriction`].
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Restriction {
     /// The start of the names of the namespace's member sets.
     prefix: String,

@@ -40,6 +40,8 @@ static SYSTEM: LazyLock<RootCertStore> = LazyLock::new(|| {
     roots
 });
 
+static NEXT_IDENTITY: AtomicU64 = AtomicU64::new(1);
+
 /// The runtime form of [`BackendTls`].
 #[derive(Debug)]
 pub struct MemberTls {
@@ -62,7 +64,6 @@ impl MemberTls {
         certificate: Option<Arc<CertifiedKey>>,
         keys: &Keys,
     ) -> Result<MemberTls, Fault> {
-        static NEXT: AtomicU64 = AtomicU64::new(1);
         let mut alpn = match protocol {
             UpstreamProtocol::Http1 => vec![b"http/1.1".to_vec()],
             UpstreamProtocol::H2 => vec![b"h2".to_vec()],
@@ -99,7 +100,15 @@ impl MemberTls {
         config.enable_sni = !tls.without_sni;
         // Sessions are cached by server name, which all members share, and resumption skips verification.
         config.resumption = Resumption::disabled();
-        Ok(MemberTls { identity: NEXT.fetch_add(1, Ordering::Relaxed), config: Arc::new(config), name, has_rsa_key })
+        let identity = NEXT_IDENTITY.fetch_add(1, Ordering::Relaxed);
+        Ok(MemberTls { identity, config: Arc::new(config), name, has_rsa_key })
+    }
+
+    /// Returns the same settings for another server name.
+    pub(super) fn for_server(&self, host: &str) -> Result<MemberTls, String> {
+        let name = ServerName::try_from(host.to_owned()).map_err(|_| format!("{host:?} is not a valid server name"))?;
+        let identity = NEXT_IDENTITY.fetch_add(1, Ordering::Relaxed);
+        Ok(MemberTls { identity, config: Arc::clone(&self.config), name, has_rsa_key: self.has_rsa_key })
     }
 
     /// Performs the handshake within `ms` milliseconds; 0 disables the timeout.

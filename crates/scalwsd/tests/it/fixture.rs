@@ -291,7 +291,13 @@ pub(crate) fn pool(service: &str, protocol: UpstreamProtocol) -> Edit {
 }
 
 pub(crate) fn pool_named(name: &PoolName, protocol: UpstreamProtocol) -> Edit {
-    let body = PoolBody { members: MemberSource::Set(set_name(&name.service)), protocol, tls: None, restriction: None };
+    let body = PoolBody {
+        members: MemberSource::Set(set_name(&name.service)),
+        protocol,
+        tls: None,
+        restriction: None,
+        other_servers: None,
+    };
     put(Kind::Pool, name.to_name(), None, &Body::Pool(body))
 }
 

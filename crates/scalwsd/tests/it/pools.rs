@@ -103,6 +103,7 @@ fn over(tls: BackendTls) -> PoolBody {
         protocol: UpstreamProtocol::Http1,
         tls: Some(tls),
         restriction: None,
+        other_servers: None,
     }
 }
 
@@ -234,7 +235,13 @@ fn the_first_request_waits_for_the_lookup_and_an_address_needs_none() {
             serve(
                 &mut fixture,
                 domain,
-                PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None, restriction: None },
+                PoolBody {
+                    members,
+                    protocol: UpstreamProtocol::Http1,
+                    tls: None,
+                    restriction: None,
+                    other_servers: None,
+                },
             )
             .await;
         }

@@ -83,6 +83,8 @@ reasons! {
     POLICY_DETACHED = "PolicyDetached";
     /// The fleet applies a RoutePolicy to the object.
     POLICY_REQUIRED = "PolicyRequired";
+    /// The URL to register with the provider of an OIDC login.
+    REDIRECT_URI = "RedirectURI";
     /// An older Ingress has the path.
     PATH_CONFLICT = "PathConflict";
     /// Another Ingress has put the host into regex mode.

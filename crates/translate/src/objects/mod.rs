@@ -12,6 +12,7 @@ mod listener_settings;
 mod meta;
 mod policy_forwarding;
 mod policy_jwt;
+mod policy_oidc;
 mod policy_targets;
 mod proxy_fleet;
 mod proxy_settings;
@@ -53,6 +54,7 @@ pub use policy_forwarding::{
     PolicyAlgorithm, PolicyCompression, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
 };
 pub use policy_jwt::{PolicyClaimHeader, PolicyJwks, PolicyJwt, PolicyJwtIssuer, PolicyRequiredClaim};
+pub use policy_oidc::PolicyOidc;
 pub use proxy_fleet::{
     ExtraPort, FleetCondition, FleetListener, FleetProtocol, GROUP as FLEET_GROUP, PROMOTE_ANNOTATION, ProxyFleet,
     ProxyFleetSpec, ProxyFleetStatus, RolloutSpec, RolloutStrategy, StuckAgent, VERSION as FLEET_VERSION, Workload,

@@ -11,6 +11,7 @@ use super::policy_forwarding::{
     PolicyCompression, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
 };
 use super::policy_jwt::PolicyJwt;
+use super::policy_oidc::PolicyOidc;
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
@@ -32,7 +33,8 @@ pub struct RoutePolicySpec {
     /// The CIDRs or IP addresses of the clients that get 403, regardless of their credentials.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub deny_source_ranges: Vec<String>,
-    /// Whether All (the default) or Any of allowSourceRanges, basicAuth, jwt and externalAuth of this policy must pass.
+    /// Whether All (the default) or Any of allowSourceRanges, basicAuth, jwt, oidc and externalAuth of this policy
+    /// must pass.
     #[serde(skip_serializing_if = "is_default")]
     pub satisfy: PolicySatisfy,
     /// Basic authentication (RFC 7617).
@@ -47,6 +49,10 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyJwt")]
     pub jwt: Option<PolicyJwt>,
+    /// Requires a login with an OpenID Connect provider. The session is an encrypted cookie.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PolicyOidc")]
+    pub oidc: Option<Box<PolicyOidc>>,
     /// Limits per client and proxy.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyLimits")]
@@ -202,7 +208,7 @@ pub struct PolicyLimits {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", length(min = 1, max = 256))]
     pub by_header: Option<String>,
-    /// Counts by this claim of the token that jwt has validated, instead of the address.
+    /// Counts by this claim, which jwt or oidc has validated, instead of the address.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", length(min = 1, max = 256))]
     pub by_claim: Option<String>,

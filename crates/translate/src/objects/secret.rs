@@ -91,8 +91,22 @@ pub struct Secret {
 
 impl Secret {
     /// The keys that are kept. Others are discarded to save memory; Helm release Secrets in particular are large.
-    pub const VALUES: [&str; 8] =
-        ["auth", "ca.crl", "ca.crt", "jwks.json", "tls.crt", "tls.key", Secret::ACME_CHALLENGE, Secret::ACME_STATE];
+    pub const VALUES: [&str; 10] = [
+        "auth",
+        "ca.crl",
+        "ca.crt",
+        "jwks.json",
+        "tls.crt",
+        "tls.key",
+        Secret::CLIENT_SECRET,
+        Secret::COOKIE_KEY,
+        Secret::ACME_CHALLENGE,
+        Secret::ACME_STATE,
+    ];
+    /// The key of the client secret of an OIDC login.
+    pub const CLIENT_SECRET: &str = "client-secret";
+    /// The key of the random bytes that protect the cookies of an OIDC login.
+    pub const COOKIE_KEY: &str = "cookie-key";
     /// The key of an [`crate::AcmeChallenge`].
     pub const ACME_CHALLENGE: &str = "scalws-challenge.json";
     /// The key of the state of an ACME order, which only the controller reads.

@@ -1,10 +1,10 @@
-//! Password files, CA bundles and key sets are extracted from a Secret without any of its other contents.
+//! Password files, CA bundles, key sets and OIDC credentials are extracted from a Secret without any of its other contents.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use config::limits::JWKS_BYTES_MAX;
-use config::{CaBundleError, Leaf, ParsedCaBundle};
+use config::{CaBundleError, Leaf, Oidc, ParsedCaBundle};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -30,6 +30,15 @@ pub(crate) struct Files {
     pub(crate) has_private_key: bool,
     /// From [`JWKS`]; `None` without that key.
     pub(crate) key_set: Option<Result<SecretFile, String>>,
+    /// From [`Secret::CLIENT_SECRET`] and [`Secret::COOKIE_KEY`]; `None` without the former.
+    pub(crate) oidc: Option<Result<Box<OidcCredentials>, String>>,
+}
+
+/// The secrets of an OIDC login.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct OidcCredentials {
+    pub(crate) client_secret: SecretFile,
+    pub(crate) cookie_key: SecretFile,
 }
 
 /// A non-empty password file.
@@ -59,6 +68,7 @@ impl Files {
                 pinned: None,
                 has_private_key: false,
                 key_set: Some(Err(why())),
+                oidc: Some(Err(why())),
             });
         }
         let value = |key| secret.data.get(key).map(SecretBytes::as_slice).filter(|bytes| !bytes.is_empty());
@@ -72,8 +82,31 @@ impl Files {
             pinned: value("ca.crt").and_then(server_certificates),
             has_private_key: value("tls.key").is_some(),
             key_set: value(JWKS).map(key_set),
+            oidc: value(Secret::CLIENT_SECRET).map(|secret| oidc_credentials(secret, value(Secret::COOKIE_KEY))),
         })
     }
+}
+
+fn oidc_credentials(client_secret: &[u8], cookie_key: Option<&[u8]>) -> Result<Box<OidcCredentials>, String> {
+    // Both are limited because a proxy keeps a copy for each policy.
+    const BYTES_MAX: usize = 4096;
+
+    // A file that was made with `echo` ends with a line break.
+    let client_secret = client_secret.trim_ascii();
+    if !(1..=BYTES_MAX).contains(&client_secret.len()) {
+        return Err(format!("{} must have 1 to {BYTES_MAX} bytes", Secret::CLIENT_SECRET));
+    }
+    let cookie_key = cookie_key.unwrap_or_default();
+    if !(Oidc::COOKIE_KEY_BYTES_MIN..=BYTES_MAX).contains(&cookie_key.len()) {
+        return Err(format!(
+            "{} must have {} to {BYTES_MAX} random bytes; create them with `openssl rand -base64 32`",
+            Secret::COOKIE_KEY,
+            Oidc::COOKIE_KEY_BYTES_MIN
+        ));
+    }
+
+    let client_secret = SecretFile::new(client_secret.to_vec());
+    Ok(Box::new(OidcCredentials { client_secret, cookie_key: SecretFile::new(cookie_key.to_vec()) }))
 }
 
 /// Parses lines of `user:hash[:comment]`.

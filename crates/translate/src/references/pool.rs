@@ -132,7 +132,11 @@ fn service_pool(name: &PoolName, info: &ServiceInfo, options: PoolOptions<'_>) -
         namespace: name.namespace.clone(),
         name: name.service.clone(),
     };
-    resource(name, vec![origin], PoolBody { members, protocol: options.protocol, tls: options.tls, restriction: None })
+    resource(
+        name,
+        vec![origin],
+        PoolBody { members, protocol: options.protocol, tls: options.tls, restriction: None, other_servers: None },
+    )
 }
 
 /// Builds the pool for the server of a URL.
@@ -143,6 +147,40 @@ pub(crate) fn of_server(
     restriction: Option<Restriction>,
     unverified: bool,
 ) -> Resource {
+    resource(name, Vec::new(), server_body(server, members, restriction, unverified))
+}
+
+/// What the pool of an OpenID provider has beyond its server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ProviderPool {
+    pub(crate) name: PoolName,
+    /// Replaces the system CAs.
+    pub(crate) ca_bundle: Option<SecretFile>,
+}
+
+impl ProviderPool {
+    /// Each policy has its own pool, because each may have its own CA bundle.
+    pub(crate) fn new(policy: &NamespacedName, server: &Server, ca_bundle: Option<SecretFile>) -> ProviderPool {
+        let variant = format!("oidc-{}", &blake3::hash(policy.name.as_bytes()).to_hex()[..24]);
+        ProviderPool { name: PoolName { variant, ..server.pool_name(&policy.namespace, false) }, ca_bundle }
+    }
+
+    /// Adds the pool and its CA bundle to `shared`.
+    pub(crate) fn add(&self, shared: &mut SharedResources, mut body: PoolBody) {
+        if let Some((tls, file)) = body.tls.as_mut().zip(self.ca_bundle.as_ref()) {
+            tls.ca_bundle = Some(file.digest.clone());
+            shared.file(file);
+        }
+        shared.resource(resource(&self.name, Vec::new(), body));
+    }
+}
+
+pub(crate) fn server_body(
+    server: &Server,
+    members: MemberSource,
+    restriction: Option<Restriction>,
+    unverified: bool,
+) -> PoolBody {
     let tls = BackendTls {
         server_name: server.host.clone(),
         insecure_skip_verify: unverified,
@@ -150,7 +188,7 @@ pub(crate) fn of_server(
         ..BackendTls::default()
     };
     let tls = server.https.then_some(tls);
-    resource(name, Vec::new(), PoolBody { members, protocol: UpstreamProtocol::Http1, tls, restriction })
+    PoolBody { members, protocol: UpstreamProtocol::Http1, tls, restriction, other_servers: None }
 }
 
 fn resource(name: &PoolName, origin: Vec<ObjectRef>, body: PoolBody) -> Resource {

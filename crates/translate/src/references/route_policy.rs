@@ -1,15 +1,16 @@
 //! A compiled RoutePolicy, in the form in which Ingresses and routes use it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use config::{Kind, PolicyName, ResourceId, Template};
+use config::{Kind, Oidc, PolicyName, ResourceId, Template};
 
 use super::forward_settings::ForwardSettings;
 use super::policy::Policy;
-use super::pool::Server;
+use super::pool::{ProviderPool, Server};
 use super::subrequest::{SETTING, SubrequestTarget};
+use crate::model::{Finding, reasons};
 use crate::objects::{NamespacedName, Tenancy};
 
 /// Returns the ID of the resource of a RoutePolicy.
@@ -43,6 +44,8 @@ pub(crate) struct Compiled {
     pub(crate) response_header_names: Vec<String>,
     /// The servers of the authentication service and the key set.
     pub(crate) servers: Vec<Server>,
+    /// The provider of the OIDC login.
+    pub(crate) provider: Option<(Server, ProviderPool)>,
     pub(crate) has_rules: bool,
     /// Whether it has limits, CORS, header changes or settings for forwarding, which have no effect on a stream.
     pub(crate) has_http_settings: bool,
@@ -87,8 +90,28 @@ impl RoutePolicy {
 }
 
 impl Compiled {
+    /// Returns the name of the policy if it has an OIDC login.
+    pub(crate) fn login(&self) -> Option<&PolicyName> {
+        self.provider.as_ref()?;
+        Some(&self.resource.as_ref()?.name)
+    }
+
     /// Returns whether the policy can deny a request for something that a TCP, TLS or UDP stream does not show.
     pub(crate) fn requires_http(&self) -> bool {
         self.has_rules || self.resource.as_ref().is_some_and(|resource| resource.has_auth)
     }
+}
+
+/// Returns a note with the URLs that the provider of a login must know.
+pub(crate) fn redirect_uri_note<'a>(login: &PolicyName, hosts: impl Iterator<Item = &'a str>) -> Finding {
+    const HOSTS_MAX: usize = 3;
+
+    let hosts: BTreeSet<_> = hosts.collect();
+    let path = Oidc::callback_path(&login.namespace, &login.name);
+    let mut urls: Vec<_> = hosts.iter().take(HOSTS_MAX).map(|host| format!("https://{host}{path}")).collect();
+    if hosts.len() > HOSTS_MAX {
+        urls.push("the same path on the other hosts".to_owned());
+    }
+    let message = format!("register as redirect URI with the OpenID provider: {}", urls.join(" and "));
+    Finding::note(reasons::REDIRECT_URI, "spec", message)
 }

@@ -6,11 +6,11 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use config::{MemberSource, Network, PoolName, Restriction, Transport};
+use config::{MemberSource, Network, OtherServers, PoolBody, PoolName, Restriction, Transport};
 
 use super::backend::ServiceInfo;
 use super::grant::{GrantView, Referrer};
-use super::pool::{self, Server};
+use super::pool::{self, ProviderPool, Server};
 use crate::model::{BackendRef, ServicePool, SharedResources};
 use crate::objects::{NamespacedName, ObjectKind, PortRef, Tenancy};
 
@@ -94,6 +94,8 @@ pub(crate) struct SubrequestTarget {
     /// The namespace that sends the subrequests.
     namespace: String,
     service: Option<ServiceTarget>,
+    /// Set if the server is an OpenID provider.
+    provider: Option<Box<ProviderPool>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,7 +124,18 @@ impl SubrequestTarget {
                 name,
             })
         });
-        SubrequestTarget { server: server.clone(), namespace: from.namespace.to_owned(), service }
+        SubrequestTarget { server: server.clone(), namespace: from.namespace.to_owned(), service, provider: None }
+    }
+
+    /// Makes the server an OpenID provider.
+    pub(crate) fn with_provider(self, provider: ProviderPool) -> SubrequestTarget {
+        SubrequestTarget { provider: Some(Box::new(provider)), ..self }
+    }
+
+    /// Returns the restriction for a host that is neither a Service nor on the fleet's list.
+    fn restriction(&self, tenancy: &Tenancy) -> Restriction {
+        let allow: Vec<Network> = tenancy.subrequest_targets.iter().filter_map(|entry| entry.parse().ok()).collect();
+        Restriction { namespace: self.namespace.clone(), allow, tcp_ports: tenancy.tcp_ports.clone() }
     }
 
     /// Adds the pool to `shared`. If the target is not allowed, the error says what would allow it.
@@ -137,9 +150,7 @@ impl SubrequestTarget {
         let entries = &tenancy.subrequest_targets;
         let name = self.server.pool_name(&self.namespace, unverified);
         let mut members = dns_members(&self.server, is_service);
-        let allow: Vec<Network> = entries.iter().filter_map(|entry| entry.parse().ok()).collect();
-        let tcp_ports = tenancy.tcp_ports.clone();
-        let mut restriction = Some(Restriction { namespace: self.namespace.clone(), allow, tcp_ports });
+        let mut restriction = Some(self.restriction(tenancy));
         if entries.contains(host) {
             restriction = None;
         } else if is_service && let Some(ServiceTarget { name: service, grant, endpoints }) = &self.service {
@@ -166,8 +177,17 @@ impl SubrequestTarget {
                 ));
             }
         }
-        shared.resource(pool::of_server(&name, &self.server, members, restriction, unverified));
-        Ok(name)
+
+        let Some(provider) = &self.provider else {
+            shared.resource(pool::of_server(&name, &self.server, members, restriction, unverified));
+            return Ok(name);
+        };
+        // The entries with a slash are Services and networks.
+        let trusted_hosts = entries.iter().filter(|entry| !entry.contains('/')).cloned().collect();
+        let other_servers = Some(Box::new(OtherServers { trusted_hosts, restriction: self.restriction(tenancy) }));
+        let body = pool::server_body(&self.server, members, restriction, unverified);
+        provider.add(shared, PoolBody { other_servers, ..body });
+        Ok(provider.name.clone())
     }
 }
 

@@ -2,11 +2,14 @@
 
 use config::{
     AuthMethod, BasicAuth, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody, PolicyName, Rate,
-    RequiredClaim, ResponseHeader, Satisfy, Template, text,
+    ResponseHeader, Satisfy, Template, text,
 };
 
-use super::fields::{Parsed, claim_name, cookie_name, each, field, header_name, invalid, networks, read_header_name};
-use super::{forwarding, rules};
+use super::fields::{
+    Parsed, claim_name, cookie_name, each, field, header_name, invalid, networks, non_empty, read_header_name,
+};
+use super::oidc::{self, OidcFiles};
+use super::{claim_rules, forwarding, rules};
 use crate::ingress::annotations::policy_values as values;
 use crate::ingress::resolve::reachable;
 use crate::model::{SecretFile, SharedResources};
@@ -23,8 +26,6 @@ use crate::references::route_policy::Compiled;
 const HEADERS_MAX: usize = 64;
 const TARGETS_MAX: usize = 16;
 const AUDIENCES_MAX: usize = 16;
-const CLAIMS_MAX: usize = 32;
-const CLAIM_VALUES_MAX: usize = 64;
 pub(super) const ISSUERS_MAX: usize = 8;
 
 /// The contents of the Secrets and ConfigMaps that a policy refers to.
@@ -33,6 +34,7 @@ pub(super) struct ReferencedFiles {
     pub(super) users: Option<SecretFile>,
     /// One entry for each issuer.
     pub(super) keys: Vec<Option<SecretFile>>,
+    pub(super) oidc: Option<OidcFiles>,
 }
 
 struct Compiler<'a> {
@@ -54,6 +56,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         basic_auth,
         external_auth,
         jwt,
+        oidc: oidc_spec,
         limits: limits_spec,
         cors: cors_spec,
         request_headers: request_headers_spec,
@@ -84,7 +87,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     let common = PolicyBody {
         deny: networks("spec.denySourceRanges", deny_source_ranges)?,
         allow: allow.map(|ranges| networks("spec.allowSourceRanges", ranges)).transpose()?,
-        limits: limits_spec.as_ref().map(|spec| limits(spec, jwt.is_some())).transpose()?,
+        limits: limits_spec.as_ref().map(|spec| limits(spec, jwt.is_some() || oidc_spec.is_some())).transpose()?,
         cors: cors_spec.as_ref().map(cors).transpose()?,
         rules,
         response_headers: response_headers(response_headers_spec)?,
@@ -104,18 +107,29 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     let mut compiler = Compiler { namespace, files, shared: SharedResources::default(), servers: Vec::new() };
     let basic = basic_auth.as_ref().map(|basic| compiler.basic(&basic.realm)).transpose()?;
     let jwt = jwt.as_ref().map(|jwt| compiler.jwt(jwt)).transpose()?;
+    let login = oidc_spec.as_ref().map(|spec| oidc::compile(id.key(), spec, files.oidc.as_ref(), &mut compiler.shared));
+    let (oidc, provider) = login.transpose()?.unzip();
     let external = external_auth.as_ref().map(|auth| compiler.external(auth, &auth_request_headers)).transpose()?;
     let request_headers = headers_file("spec.requestHeaders", &headers, &mut compiler.shared)?;
 
     let satisfy = if *satisfy == PolicySatisfy::Any { Satisfy::Any } else { Satisfy::All };
     let response_header_names = common.response_headers.iter().map(|header| header.name.clone()).collect();
-    let body = PolicyBody { basic, jwt: jwt.map(Box::new), external, satisfy, request_headers, ..common };
+    let body = PolicyBody {
+        basic,
+        jwt: jwt.map(Box::new),
+        oidc: oidc.map(Box::new),
+        external,
+        satisfy,
+        request_headers,
+        ..common
+    };
     Ok(Compiled {
         resource: field("spec", Policy::new(&id.reference(), PolicyName::ROUTE_POLICY, body, compiler.shared))?,
         forwarding,
         auth_request_headers,
         response_header_names,
         servers: compiler.servers,
+        provider,
         has_rules: !rule_specs.is_empty(),
         has_http_settings,
         regex_bytes,
@@ -198,8 +212,7 @@ impl Compiler<'_> {
     }
 
     fn jwt(&mut self, spec: &PolicyJwt) -> Parsed<Jwt> {
-        let required =
-            |at: &str, text: &String| if text.is_empty() { invalid(at, "must not be empty") } else { Ok(text.clone()) };
+        let required = |at: &str, text: &String| non_empty(at, text);
         each("spec.jwt.additionalIssuers", &spec.additional_issuers, ISSUERS_MAX - 1, |_, _| Ok(()))?;
         let mut issuers: Vec<JwtIssuer> = Vec::new();
         for (at, one) in spec.issuers() {
@@ -222,22 +235,8 @@ impl Compiler<'_> {
             audiences,
             keys,
             additional_issuers: issuers,
-            claim_headers: each("spec.jwt.claimsToHeaders", &spec.claims_to_headers, CLAIMS_MAX, |at, one| {
-                Ok((
-                    claim_name(&format!("{at}.claim"), &one.claim)?,
-                    header_name(&format!("{at}.header"), &one.header)?,
-                ))
-            })?,
-            required_claims: each("spec.jwt.requiredClaims", &spec.required_claims, CLAIMS_MAX, |at, one| {
-                let values = each(&format!("{at}.values"), &one.values, CLAIM_VALUES_MAX, required)?;
-                if values.is_empty() {
-                    return invalid(&format!("{at}.values"), "at least one is required");
-                }
-                Ok(RequiredClaim {
-                    claim: claim_name(&format!("{at}.claim"), &one.claim)?,
-                    values: values.into_iter().collect(),
-                })
-            })?,
+            claim_headers: claim_rules::headers("spec.jwt.claimsToHeaders", &spec.claims_to_headers)?,
+            required_claims: claim_rules::required("spec.jwt.requiredClaims", &spec.required_claims)?,
             cookie: spec.cookie_name.as_ref().map(|name| cookie_name("spec.jwt.cookieName", name)).transpose()?,
         })
     }
@@ -258,7 +257,7 @@ impl Compiler<'_> {
     }
 }
 
-fn limits(spec: &PolicyLimits, has_jwt: bool) -> Parsed<Limits> {
+fn limits(spec: &PolicyLimits, has_claims: bool) -> Parsed<Limits> {
     let rates = each("spec.limits.rates", &spec.rates, 4, |at, rate| {
         match (rate.requests, rate.period_seconds.unwrap_or(1)) {
             (0, _) | (_, 0) => invalid(at, "requests and periodSeconds must be at least 1"),
@@ -277,8 +276,8 @@ fn limits(spec: &PolicyLimits, has_jwt: bool) -> Parsed<Limits> {
     let key = match (&spec.by_header, &spec.by_claim) {
         (None, None) => None,
         (Some(name), None) => Some(LimitKey::Header(read_header_name("spec.limits.byHeader", name)?)),
-        (None, Some(name)) if has_jwt => Some(LimitKey::Claim(claim_name("spec.limits.byClaim", name)?)),
-        (None, Some(_)) => return invalid("spec.limits.byClaim", "set jwt in the same policy"),
+        (None, Some(name)) if has_claims => Some(LimitKey::Claim(claim_name("spec.limits.byClaim", name)?)),
+        (None, Some(_)) => return invalid("spec.limits.byClaim", "set jwt or oidc in the same policy"),
         (Some(_), Some(_)) => return invalid("spec.limits", "set at most one of byHeader and byClaim"),
     };
     Ok(Limits {

@@ -64,3 +64,7 @@ pub(super) fn cookie_name(at: &str, name: &str) -> Parsed<String> {
 pub(super) fn claim_name(at: &str, name: &str) -> Parsed<String> {
     field(at, text::claim_name(name)).map(|()| name.to_owned())
 }
+
+pub(super) fn non_empty(at: &str, text: &str) -> Parsed<String> {
+    if text.is_empty() { invalid(at, "must not be empty") } else { Ok(text.to_owned()) }
+}

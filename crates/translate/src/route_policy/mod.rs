@@ -3,9 +3,11 @@
 //! [`references`] reads their Secrets and ConfigMaps, and [`compile`] builds their resources. Ingresses and routes use
 //! the result through [`crate::references::route_policy`], so a policy that nothing uses is sent to no proxy.
 
+mod claim_rules;
 mod compile;
 mod fields;
 mod forwarding;
+mod oidc;
 pub(crate) mod references;
 mod rules;
 
@@ -20,7 +22,7 @@ use crate::gateway::problem::{DraftParts, Problem, condition};
 use crate::model::{Draft, Finding, GatewayStatus, ParentDraft, Served, reasons, shorten};
 use crate::objects::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId};
 use crate::references::grant::{GrantView, Referrer};
-use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
+use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies, redirect_uri_note};
 use crate::references::subrequest::SubrequestTarget;
 use crate::tenancy::cost;
 
@@ -116,7 +118,15 @@ pub(crate) fn build(
             (_, problem) => Err(problem.iter().map(|it| format!("{}: {}", it.field, it.message)).collect()),
         };
         let servers = compiled.iter().flat_map(|compiled| &compiled.servers);
-        let targets = servers.map(|to| SubrequestTarget::new(view, Referrer::route_policy(namespace), to)).collect();
+        let mut targets: Vec<_> =
+            servers.map(|to| SubrequestTarget::new(view, Referrer::route_policy(namespace), to)).collect();
+        if let Ok(compiled) = &compiled
+            && let Some((server, pool)) = &compiled.provider
+        {
+            let target = SubrequestTarget::new(view, Referrer::route_policy(namespace), server);
+            targets.push(target.with_provider(pool.clone()));
+            findings.extend(compiled.login().map(|login| redirect_uri_note(login, std::iter::once("HOST"))));
+        }
         let result = Arc::new(RoutePolicy { key: key.clone(), compiled, targets });
         // An invalid policy keeps its targets, so that they fail closed.
         for (target, section) in object.policy_targets() {

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::compile::{ISSUERS_MAX, ReferencedFiles};
+use super::oidc::OidcFiles;
 use crate::gateway::problem::Problem;
 use crate::ingress::annotations::policy_values;
 use crate::ingress::resolve::MISSING;
 use crate::model::{Finding, SecretFile, reasons};
-use crate::objects::{NamespacedName, PolicyJwks, PolicyUsersFormat, RoutePolicySpec};
+use crate::objects::{NamespacedName, PolicyJwks, PolicyUsersFormat, RoutePolicySpec, Secret};
 use crate::references::pool::Server;
 use crate::references::{ReferenceView, files};
 
@@ -19,7 +20,8 @@ fn key_sets(spec: &RoutePolicySpec) -> impl Iterator<Item = (String, PolicyJwks)
 /// Returns the Secrets that a policy in `namespace` refers to.
 pub(crate) fn secrets(namespace: &str, spec: &RoutePolicySpec) -> impl Iterator<Item = NamespacedName> {
     let keys = key_sets(spec).map(|(_, jwks)| jwks.secret_name).filter(|name| !name.is_empty());
-    let names = spec.basic_auth.iter().map(|basic| basic.secret_name.clone()).chain(keys);
+    let login = spec.oidc.iter().map(|oidc| oidc.client_secret_name.clone());
+    let names = spec.basic_auth.iter().map(|basic| basic.secret_name.clone()).chain(keys).chain(login);
     names.map(move |name| NamespacedName::new(namespace, name))
 }
 
@@ -32,6 +34,7 @@ pub(crate) fn config_maps(namespace: &str, spec: &RoutePolicySpec) -> impl Itera
 /// Returns the servers in the valid URLs of a policy.
 pub(crate) fn servers(spec: &RoutePolicySpec) -> impl Iterator<Item = Server> {
     let urls = spec.external_auth.iter().map(|auth| auth.url.clone()).chain(key_sets(spec).map(|(_, jwks)| jwks.url));
+    let urls = urls.chain(spec.oidc.iter().map(|oidc| oidc.issuer.clone()));
     urls.filter_map(|url| Some(policy_values::server_url(&url).ok()?.0))
 }
 
@@ -56,9 +59,11 @@ impl<'a> FileReader<'a> {
     ) -> (ReferencedFiles, Option<Problem>) {
         let users = self.users(spec, findings).transpose();
         let keys: Vec<_> = key_sets(spec).map(|(at, jwks)| self.keys(&at, &jwks).transpose()).collect();
-        let problem = [&users].into_iter().chain(&keys).find_map(|file| file.as_ref().err()).cloned();
+        let oidc = self.oidc(spec).transpose();
+        let problem = [&users].into_iter().chain(&keys).find_map(|file| file.as_ref().err());
+        let problem = problem.or(oidc.as_ref().err()).cloned();
         let keys = keys.into_iter().map(|file| file.ok().flatten()).collect();
-        (ReferencedFiles { users: users.ok().flatten(), keys }, problem)
+        (ReferencedFiles { users: users.ok().flatten(), keys, oidc: oidc.ok().flatten() }, problem)
     }
 
     fn secret(&self, name: &str) -> Result<(NamespacedName, &'a files::Files), String> {
@@ -84,6 +89,17 @@ impl<'a> FileReader<'a> {
             Ok(users.file.clone())
         });
         Some(file.map_err(|why| Problem::new("RefNotFound", field, why)))
+    }
+
+    fn oidc(&self, spec: &RoutePolicySpec) -> Option<Result<OidcFiles, Problem>> {
+        let name = &spec.oidc.as_ref()?.client_secret_name;
+        let files = self.secret(name).and_then(|(key, found)| {
+            let invalid = |why| format!("Secret {key} is invalid: {why}");
+            let no_key = || Err(format!("the key {} is missing or empty; add it", Secret::CLIENT_SECRET));
+            let credentials = *found.oidc.clone().unwrap_or_else(no_key).map_err(invalid)?;
+            Ok(OidcFiles { credentials, ca_bundle: found.ca_bundle.clone().transpose().map_err(invalid)? })
+        });
+        Some(files.map_err(|why| Problem::new("RefNotFound", "spec.oidc.clientSecretName", why)))
     }
 
     fn keys(&mut self, at: &str, jwks: &PolicyJwks) -> Option<Result<SecretFile, Problem>> {

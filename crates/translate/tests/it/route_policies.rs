@@ -37,12 +37,92 @@ fn accepted(engine: &Engine, name: &str) -> &'static str {
     draft(engine, ObjectKind::RoutePolicy, name).conditions[0].reason
 }
 
+fn login() -> Value {
+    json!({"oidc": {"issuer": "https://id.x.io/realm", "clientID": "shop", "clientSecretName": "sso"}})
+}
+
+fn login_secret(data: &Value) -> Change {
+    let metadata = json!({"namespace": "a", "name": "sso"});
+    Change::Put(object(json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data})))
+}
+
+#[test]
+fn a_login_is_closed_until_its_secret_is_valid() {
+    let key = "hunter2".repeat(5);
+    let mut engine = engine([policy("p", 0, login()), ingress("i", &json!({POLICY: "p"}))]);
+    for (data, expected) in [
+        (json!({"cookie-key": key}), "the key client-secret is missing"),
+        (json!({"client-secret": "hunter2"}), "cookie-key must have 32 to 4096 random bytes"),
+        (json!({"client-secret": "hunter2", "cookie-key": &key[..31]}), "cookie-key must have 32"),
+        (
+            json!({"client-secret": "hunter2", "cookie-key": key, "ca.crt": "hunter2"}),
+            "Secret a/sso is invalid: ca.crt",
+        ),
+    ] {
+        engine.apply(vec![login_secret(&data)]);
+        let draft = draft(&engine, ObjectKind::Ingress, "i");
+        assert!(draft.served == Served::Refused && draft.findings[0].message.contains(expected), "{draft:?}");
+        assert!(!format!("{draft:?}").contains("hunter2"));
+    }
+
+    engine.apply(vec![login_secret(&json!({"client-secret": "hunter2\n", "cookie-key": key}))]);
+    let translation = engine.translation();
+    support::assert_consistent(&translation);
+    assert!(!format!("{engine:?} {translation:?}").contains("hunter2"));
+    let fleet = translation.fleets.values().next().unwrap();
+    let mut files: Vec<_> = fleet.secrets.values().map(translate::SecretBytes::as_slice).collect();
+    files.sort_unstable();
+    assert_eq!(files, [b"hunter2", key.as_bytes()]);
+}
+
+#[test]
+fn an_object_with_a_login_names_the_url_to_register() {
+    let listeners = json!([{"name": "http", "port": 80, "protocol": "HTTP", "hostname": "r.x.io"}]);
+    let gateway = manifest("Gateway", "a", "g", 0, json!({"gatewayClassName": "scalws", "listeners": listeners}));
+    let route = manifest("HTTPRoute", "a", "r", 0, json!({"parentRefs": [{"name": "g"}]}));
+    let mut spec = login();
+    spec["targetRefs"] = json!([{"group": GROUP, "kind": "Gateway", "name": "g"}]);
+    let secret = login_secret(&json!({"client-secret": "a", "cookie-key": "a".repeat(32)}));
+    let others = [gateway, route].map(|value| Change::Put(object(value)));
+    let engine = engine([policy("p", 0, spec), secret, ingress("i", &json!({POLICY: "p"}))].into_iter().chain(others));
+
+    for (kind, name, host) in [
+        (ObjectKind::Ingress, "i", "i.x.io"),
+        (ObjectKind::HttpRoute, "r", "r.x.io"),
+        (ObjectKind::RoutePolicy, "p", "HOST"),
+    ] {
+        let findings = draft(&engine, kind, name).findings;
+        let url = format!("https://{host}/.scalws/oidc/a/p/callback");
+        assert!(findings.iter().any(|it| it.reason == "RedirectURI" && it.message.ends_with(&url)), "{findings:?}");
+    }
+}
+
+#[test]
+fn the_issuer_of_a_login_needs_permission() {
+    for issuer in ["https://10.0.0.1", "https://keycloak.other.svc:8443/realms/a"] {
+        let mut spec = login();
+        spec["oidc"]["issuer"] = json!(issuer);
+        let secret = login_secret(&json!({"client-secret": "a", "cookie-key": "a".repeat(32)}));
+        let engine = engine([policy("p", 0, spec), secret, ingress("i", &json!({POLICY: "p"}))]);
+        let draft = draft(&engine, ObjectKind::Ingress, "i");
+        assert!(
+            draft.served == Served::Refused && draft.findings[0].message.contains("subrequestTargets"),
+            "{draft:?}"
+        );
+    }
+}
+
 #[test]
 fn an_invalid_field_is_named_and_rejects_the_ingress() {
     let jwt = |jwks: Value| json!({"issuer": "i", "audiences": ["a"], "jwks": jwks});
     let with_jwt = |field: &str, value: Value| {
         let mut spec = json!({"jwt": jwt(json!({"url": "https://a.io"}))});
         spec["jwt"][field] = value;
+        spec
+    };
+    let with_oidc = |field: &str, value: Value| {
+        let mut spec = login();
+        spec["oidc"][field] = value;
         spec
     };
     let when = |condition: Value| json!({"rules": [{"when": [condition], "respond": {"statusCode": 403}}]});
@@ -101,6 +181,16 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (with_jwt("requiredClaims", json!([{"claim": "a", "values": []}])), "spec.jwt.requiredClaims[0].values"),
         (with_jwt("claimsToHeaders", json!([{"claim": ".".repeat(9), "header": "a"}])), "claimsToHeaders[0].claim"),
         (with_jwt("requiredClaims", json!([{"claim": "a".repeat(257), "values": ["a"]}])), "requiredClaims[0].claim"),
+        (with_oidc("issuer", json!("http://id.x.io")), "spec.oidc.issuer: \"http://id.x.io\" must start with https://"),
+        (with_oidc("issuer", json!("https://id.x.io/?a=1")), "spec.oidc.issuer"),
+        (with_oidc("issuer", json!("https://id.x.io/$host")), "spec.oidc.issuer"),
+        (with_oidc("issuer", json!("https://id.x.io/.well-known/openid-configuration")), "remove /.well-known/"),
+        (with_oidc("issuer", json!("https://169.254.169.254")), "spec.oidc.issuer: the server"),
+        (with_oidc("clientID", json!("")), "spec.oidc.clientID"),
+        (with_oidc("scopes", json!(["email groups"])), "spec.oidc.scopes[0]"),
+        (with_oidc("sessionLifetimeSeconds", json!(0)), "spec.oidc.sessionLifetimeSeconds"),
+        (with_oidc("claimsToHeaders", json!([{"claim": "a", "header": "Host"}])), "spec.oidc.claimsToHeaders[0]"),
+        (login(), "spec.oidc.clientSecretName: Secret a/sso does not exist"),
         (with_jwt("cookieName", json!("a=b")), "spec.jwt.cookieName"),
         (with_jwt("additionalIssuers", json!([jwt(json!({"url": "https://b.io"}))])), "additionalIssuers[0].issuer"),
     ] {

@@ -1,6 +1,5 @@
 //! These tests check the dashboard and alerts in Prometheus, the status page in a browser, and the log format.
 
-mod browser;
 mod fixture;
 mod forgery;
 mod nightly;

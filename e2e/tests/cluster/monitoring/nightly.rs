@@ -18,7 +18,7 @@ use e2e::swarm::manifest_set::ManifestSet;
 use serde_json::{Value, json};
 use testkit::until;
 
-use crate::monitoring::browser::Browser;
+use crate::browser::Browser;
 use crate::monitoring::has;
 use crate::monitoring::prometheus::{DIR, Prometheus};
 

@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use status::{AgentState, AgentStatus, Event, EventType, FleetStatus, ObjectStatus, Overview, Served};
 
-use crate::monitoring::browser::Browser;
+use crate::browser::Browser;
 use crate::monitoring::fixture::{MonitoringFixture, STATUS};
 use crate::monitoring::has;
 

@@ -5,6 +5,7 @@ mod fault_pairs;
 mod migration;
 mod missed_events;
 mod oauth2_proxy;
+mod oidc_provider;
 mod outage;
 mod release_artifacts;
 mod soak;

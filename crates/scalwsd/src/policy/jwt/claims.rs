@@ -1,18 +1,67 @@
-//! Reads the claims of a token, including nested ones.
+//! Reads the claims of a token, including nested ones, and applies the rules of a policy to them.
 
 use config::RequiredClaim;
 use http::{HeaderName, HeaderValue};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::policy::header_changes::changeable_name;
+use crate::resource::Fault;
+
+/// One large claim in many headers must not multiply the memory of a request that waits for further checks.
+const HEADER_BYTES_MAX: usize = 16 << 10;
+
+/// The claims that a policy requires, and those that it passes to the backend.
+#[derive(Debug)]
+pub(in crate::policy) struct ClaimRules {
+    required: Box<[RequiredClaim]>,
+    headers: Box<[(String, HeaderName)]>,
+    /// The headers that carry claims.
+    pub(in crate::policy) header_names: Box<[HeaderName]>,
+}
+
+impl ClaimRules {
+    pub(in crate::policy) fn build(required: &[RequiredClaim], headers: &[(String, String)]) -> Result<Self, Fault> {
+        let headers = headers.iter().map(|(claim, name)| Ok((claim.clone(), changeable_name(name)?)));
+        let headers: Box<[_]> = headers.collect::<Result<_, Fault>>()?;
+        let header_names = headers.iter().map(|(_, name)| name.clone()).collect();
+        Ok(ClaimRules { required: required.into(), headers, header_names })
+    }
+
+    /// Returns the names of the claims that the rules read.
+    pub(in crate::policy) fn names(&self) -> impl Iterator<Item = &String> {
+        self.required.iter().map(|required| &required.claim).chain(self.headers.iter().map(|(claim, _)| claim))
+    }
+
+    /// Returns whether all required claims are present.
+    pub(in crate::policy) fn admit(&self, claims: &Claims) -> bool {
+        self.required.iter().all(|required| claims.satisfy(required))
+    }
+
+    /// Returns the headers for the backend, or `None` if their values together exceed 16 KiB.
+    pub(in crate::policy) fn headers(&self, claims: &Claims) -> Option<Vec<(HeaderName, HeaderValue)>> {
+        claims.headers(&self.headers, HEADER_BYTES_MAX)
+    }
+}
+
 /// The payload of a token.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::policy) struct Claims(Map<String, Value>);
 
 impl Claims {
     /// Returns a claim. Dots separate the names of nested objects, unless a name itself has them.
-    pub(super) fn get(&self, name: &str) -> Option<&Value> {
+    pub(in crate::policy) fn get(&self, name: &str) -> Option<&Value> {
         find(&self.0, name)
+    }
+
+    /// Returns only the named claims, each under its whole name. An absent one becomes `null`.
+    pub(in crate::policy) fn select(&self, names: &[String]) -> Claims {
+        Claims(names.iter().map(|name| (name.clone(), self.get(name).cloned().unwrap_or_default())).collect())
+    }
+
+    /// Returns whether [`Claims::select`] was given all of these names.
+    pub(in crate::policy) fn has_selected(&self, names: &[String]) -> bool {
+        names.iter().all(|name| self.0.contains_key(name))
     }
 
     /// Returns a claim as a header value, omitting what a backend would parse as another value.
@@ -31,11 +80,7 @@ impl Claims {
     }
 
     /// Returns a header for each claim that has a value, or `None` if the values together exceed `bytes_max`.
-    pub(super) fn headers(
-        &self,
-        names: &[(String, HeaderName)],
-        bytes_max: usize,
-    ) -> Option<Vec<(HeaderName, HeaderValue)>> {
+    fn headers(&self, names: &[(String, HeaderName)], bytes_max: usize) -> Option<Vec<(HeaderName, HeaderValue)>> {
         let mut headers = Vec::new();
         let mut bytes_left = bytes_max;
         for (claim, name) in names {
@@ -47,7 +92,7 @@ impl Claims {
     }
 
     /// Returns whether the claim is, or contains, one of the required values.
-    pub(super) fn satisfy(&self, RequiredClaim { claim, values }: &RequiredClaim) -> bool {
+    fn satisfy(&self, RequiredClaim { claim, values }: &RequiredClaim) -> bool {
         let is_allowed = |text: &str| values.contains(text);
         match self.get(claim) {
             // Scopes are separated by spaces (RFC 8693 section 4.2). Microsoft Entra calls the claim `scp`.

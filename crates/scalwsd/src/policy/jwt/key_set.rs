@@ -7,12 +7,27 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header};
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::policy::remote::Format;
+
 /// Limits the signature checks for one token.
 const CANDIDATES_MAX: usize = 8;
 
 /// The public signature keys of an issuer.
 #[derive(Debug)]
-pub(super) struct KeySet(Box<[Key]>);
+pub(in crate::policy) struct KeySet(Box<[Key]>);
+
+/// The format of a key set at a URL.
+#[derive(Clone, Debug)]
+pub(in crate::policy) struct KeySetFormat;
+
+impl Format for KeySetFormat {
+    type Document = KeySet;
+    const MEDIA_TYPES: &str = "application/jwk-set+json, application/json";
+
+    fn parse(&self, bytes: &[u8]) -> Result<KeySet, String> {
+        Ok(KeySet::parse(bytes)?)
+    }
+}
 
 #[derive(Debug)]
 struct Key {

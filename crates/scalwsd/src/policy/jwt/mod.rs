@@ -2,11 +2,10 @@
 
 mod claims;
 mod key_set;
-mod remote;
 
 use std::sync::Arc;
 
-use config::{Jwks, JwtIssuer, RequiredClaim};
+use config::{Jwks, JwtIssuer};
 use http::StatusCode;
 use http::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderName, HeaderValue, WWW_AUTHENTICATE};
 use jsonwebtoken::errors::ErrorKind;
@@ -16,12 +15,10 @@ use proxy_api::admin::codes;
 use router::Reason;
 use serde_json::Value;
 
-pub(super) use self::claims::Claims;
-use self::key_set::KeySet;
-pub(super) use self::remote::KeyCaches;
-use self::remote::RemoteKeys;
+pub(super) use self::claims::{ClaimRules, Claims};
+use self::key_set::{KeySet, KeySetFormat};
 use super::Denial;
-use super::header_changes::changeable_name;
+use super::remote::{Caches, Endpoint, Remote, SharedCache};
 use crate::protocol::headers::credentials;
 use crate::resource::{Fault, Keys};
 use crate::upstream::Pools;
@@ -30,20 +27,21 @@ const TOKEN_BYTES_MAX: usize = 16 << 10;
 /// The tolerance for clock skew in `exp` and `nbf`.
 const LEEWAY_SECONDS: u64 = 60;
 
+/// The caches of all key servers.
+pub(super) type KeyCaches = Caches<KeySet>;
+
 /// The runtime form of [`config::Jwt`].
 #[derive(Debug)]
 pub(super) struct Jwt {
     /// At least one.
     issuers: Box<[Issuer]>,
     cookie: Option<String>,
-    required_claims: Box<[RequiredClaim]>,
-    claim_headers: Box<[(String, HeaderName)]>,
-    /// The headers that carry claims.
-    pub(super) header_names: Box<[HeaderName]>,
+    pub(super) claim_rules: ClaimRules,
 }
 
+/// Verifies the tokens of one issuer.
 #[derive(Debug)]
-struct Issuer {
+pub(super) struct Issuer {
     name: String,
     /// One for each family of asymmetric algorithms. HMAC is excluded, because the keys are public.
     validations: [Validation; 3],
@@ -53,27 +51,22 @@ struct Issuer {
 #[derive(Debug)]
 enum KeySource {
     File(KeySet),
-    Remote(RemoteKeys),
+    Remote(Remote<KeySetFormat>),
 }
 
 impl Jwt {
     pub(super) fn build(jwt: &config::Jwt, pools: &Pools, keys: &Keys, caches: &mut KeyCaches) -> Result<Jwt, Fault> {
         let issuers = jwt.issuers().map(|issuer| Issuer::build(issuer, pools, keys, caches));
-        let claim_headers = jwt.claim_headers.iter().map(|(claim, name)| Ok((claim.clone(), changeable_name(name)?)));
-        let claim_headers: Box<[_]> = claim_headers.collect::<Result<_, Fault>>()?;
         Ok(Jwt {
             issuers: issuers.collect::<Result<_, Fault>>()?,
             cookie: jwt.cookie.clone(),
-            required_claims: jwt.required_claims.as_slice().into(),
-            header_names: claim_headers.iter().map(|(_, name)| name.clone()).collect(),
-            claim_headers,
+            claim_rules: ClaimRules::build(&jwt.required_claims, &jwt.claim_headers)?,
         })
     }
 
     /// Returns the headers for the claims of a valid token.
     pub(super) fn headers(&self, claims: &Claims) -> Result<Vec<(HeaderName, HeaderValue)>, Denial> {
-        // One large claim in many headers must not multiply the memory of a request that waits for further checks.
-        let headers = claims.headers(&self.claim_headers, TOKEN_BYTES_MAX);
+        let headers = self.claim_rules.headers(claims);
         headers.ok_or_else(|| invalid("the headers for the token's claims are larger than 16 KiB"))
     }
 
@@ -111,7 +104,7 @@ impl Jwt {
             }
         };
         let claims = issuer.validate(token).await?;
-        if !self.required_claims.iter().all(|required| claims.satisfy(required)) {
+        if !self.claim_rules.admit(&claims) {
             // RFC 6750 section 3.1.
             let challenge = HeaderValue::from_static("Bearer error=\"insufficient_scope\"");
             let denial = Denial::new(Reason::Jwt, StatusCode::FORBIDDEN, "the token lacks a required claim");
@@ -122,19 +115,31 @@ impl Jwt {
 }
 
 impl Issuer {
-    fn build(jwt: JwtIssuer, pools: &Pools, keys: &Keys, caches: &mut KeyCaches) -> Result<Issuer, Fault> {
+    fn new(name: &str, audiences: &[String], keys: KeySource) -> Issuer {
         let validations = [AlgorithmFamily::Rsa, AlgorithmFamily::Ec, AlgorithmFamily::Ed].map(|family| {
             let mut validation = Validation::new_for_family(family);
             validation.set_required_spec_claims(&["exp", "iss", "aud"]);
-            validation.set_issuer(&[&jwt.issuer]);
-            validation.set_audience(&jwt.audiences);
+            validation.set_issuer(&[name]);
+            validation.set_audience(audiences);
             validation.validate_nbf = true;
             validation.leeway = LEEWAY_SECONDS;
             validation
         });
+        Issuer { name: name.to_owned(), validations, keys }
+    }
+
+    /// Returns the verifier for the ID tokens of an OpenID provider.
+    pub(super) fn of_id_tokens(name: &str, client_id: &str, endpoint: Endpoint) -> Issuer {
+        let keys = Remote { endpoint, format: KeySetFormat, cache: SharedCache::default() };
+        Issuer::new(name, &[client_id.to_owned()], KeySource::Remote(keys))
+    }
+
+    fn build(jwt: JwtIssuer, pools: &Pools, keys: &Keys, caches: &mut KeyCaches) -> Result<Issuer, Fault> {
         let keys = match &jwt.keys {
             Jwks::Remote { pool, host, target } => {
-                KeySource::Remote(RemoteKeys::new(pool, host, target, pools, caches))
+                let live = pools.get(&pool.to_name()).cloned();
+                let endpoint = Endpoint { pool: live, host: host.clone(), target: target.clone() };
+                KeySource::Remote(Remote { cache: caches.get(pool, &endpoint), endpoint, format: KeySetFormat })
             }
             Jwks::File(digest) => {
                 let fault = |code, why: &str| Fault { code, message: format!("failed to load jwt.keys: {why}") };
@@ -147,10 +152,11 @@ impl Issuer {
                 KeySource::File(set)
             }
         };
-        Ok(Issuer { name: jwt.issuer, validations, keys })
+        Ok(Issuer::new(&jwt.issuer, &jwt.audiences, keys))
     }
 
-    async fn validate(&self, token: &str) -> Result<Claims, Denial> {
+    /// Checks the signature, issuer, audience and validity period of a token, and returns its claims.
+    pub(super) async fn validate(&self, token: &str) -> Result<Claims, Denial> {
         let header = jsonwebtoken::decode_header(token).map_err(|_| invalid("the token's header is invalid"))?;
         if header.crit.is_some() {
             return Err(invalid("the token has critical extensions"));

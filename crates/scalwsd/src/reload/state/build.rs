@@ -20,7 +20,7 @@ use crate::tls::certificate::{self, Candidates};
 use crate::tls::client_auth::ClientAuth;
 use crate::upstream::dns::Resolver;
 use crate::upstream::member_sets::Members;
-use crate::upstream::{Fallback, MemberTls, OutlierMetrics, Pool, Restriction};
+use crate::upstream::{Fallback, MemberTls, OtherServers, OutlierMetrics, Pool, Restriction};
 
 /// The dependencies needed to build resources.
 #[derive(Debug)]
@@ -182,6 +182,7 @@ impl Builder {
             MemberTls::build(tls, body.protocol, body.restriction.is_some(), certificate, &self.keys).map(Box::new)
         });
         let tls = tls.transpose()?;
+        let other_servers = self.other_servers(body)?;
         let targets = match &body.members {
             MemberSource::Set(name) => self.members.targets(name.to_name().as_str()),
             MemberSource::Dns { host, port } => self.resolver.targets(namespace, host, *port),
@@ -204,11 +205,24 @@ impl Builder {
             targets,
             fallback,
             restriction,
+            other_servers,
             tls,
             account,
             tcp_timeout: self.members.tcp_timeout(),
             outliers: Arc::clone(&self.outliers),
         })
+    }
+
+    fn other_servers(&self, body: &PoolBody) -> Result<Option<Box<OtherServers>>, Fault> {
+        let Some((others, tls)) = body.other_servers.as_ref().zip(body.tls.as_ref()) else { return Ok(None) };
+        let build_tls = |is_restricted| MemberTls::build(tls, body.protocol, is_restricted, None, &self.keys);
+        Ok(Some(Box::new(OtherServers {
+            resolver: Arc::clone(&self.resolver),
+            trusted_hosts: others.trusted_hosts.clone(),
+            trusted_tls: build_tls(false)?,
+            restriction: Restriction::new(&others.restriction, Arc::clone(&self.members.known)),
+            restricted_tls: build_tls(true)?,
+        })))
     }
 }
 

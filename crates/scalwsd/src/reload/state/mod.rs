@@ -284,6 +284,7 @@ impl State {
         }
         router.apply(batch.router);
         self.snapshot.router = router;
+        self.snapshot.logins = self.policies.logins.clone();
     }
 
     fn read_again(&mut self, id: &ResourceId, bodies: &dyn Bodies, errors: &mut Vec<String>) -> Result<Loaded, Fault> {

@@ -9,6 +9,7 @@ mod external;
 mod headers;
 mod jwt;
 mod limits;
+mod oidc;
 mod rules;
 mod subrequests;
 

@@ -31,7 +31,13 @@ async fn a_restricted_pool_connects_to_no_private_address_and_no_endpoint_of_ano
         [(MemberSource::Set(set_name("auth")), "of another namespace"), (by_name, "not a public address")]
     {
         let restriction = Some(Restriction { namespace: "t".to_owned(), ..Restriction::default() });
-        let body = Body::Pool(PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None, restriction });
+        let body = Body::Pool(PoolBody {
+            members,
+            protocol: UpstreamProtocol::Http1,
+            tls: None,
+            restriction,
+            other_servers: None,
+        });
         guarded.fixture.commit([put(Kind::Pool, pool_name("auth").to_name(), None, &body)]).await;
         guarded.routes(vec![("/", guarded_route()), ("/direct", act(Action::Forward(forward_to("auth"))))]).await;
         assert_eq!(guarded.get(&[]).await.status, 500, "{why}");

@@ -52,6 +52,7 @@ async fn add_tls_pool(fixture: &mut Fixture, server_name: &str) -> Vec<u8> {
         protocol: UpstreamProtocol::Raw,
         tls,
         restriction: None,
+        other_servers: None,
     };
     let response = fixture.commit([put(Kind::Pool, pool_name("secure").to_name(), None, &Body::Pool(body))]).await;
     assert_eq!(response.not_live, []);
@@ -238,6 +239,7 @@ async fn a_subrequest_passes_no_allow_list_that_has_the_address_of_the_proxy() {
             protocol: UpstreamProtocol::Http1,
             tls: Some(tls),
             restriction: Some(Restriction::default()),
+            other_servers: None,
         });
         let edits = [
             put(Kind::Pool, pool_name("fleet").to_name(), None, &body),
@@ -266,7 +268,13 @@ async fn a_stream_route_on_a_shared_host_takes_no_subrequest() {
         let server_name = "b.x".to_owned();
         let tls = Some(BackendTls { server_name, insecure_skip_verify: true, subrequests, ..BackendTls::default() });
         let members = MemberSource::Set(set_name("fleet"));
-        let body = Body::Pool(PoolBody { members, protocol: UpstreamProtocol::Http1, tls, restriction: None });
+        let body = Body::Pool(PoolBody {
+            members,
+            protocol: UpstreamProtocol::Http1,
+            tls,
+            restriction: None,
+            other_servers: None,
+        });
         let edits = [
             put(Kind::Pool, pool_name("fleet").to_name(), None, &body),
             crate::fixture::pool("login", UpstreamProtocol::Raw),

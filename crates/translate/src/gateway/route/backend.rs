@@ -53,6 +53,8 @@ pub(super) struct Backends<'a> {
     pub(super) policies: BTreeSet<NamespacedName>,
     /// The RoutePolicies that apply to any rule.
     pub(super) route_policies: BTreeSet<NamespacedName>,
+    /// Those with an OIDC login.
+    pub(super) logins: BTreeSet<config::PolicyName>,
     pub(super) unresolved: Vec<Problem>,
     pub(super) findings: Vec<Finding>,
 }
@@ -73,6 +75,7 @@ impl<'a> Backends<'a> {
             ports,
             policies,
             route_policies,
+            logins: BTreeSet::new(),
             unresolved: Vec::new(),
             findings: Vec::new(),
         }

@@ -23,6 +23,7 @@ use crate::model::{
     BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, Severity, SharedResources, reasons,
 };
 use crate::objects::{NamespacedName, ObjectId, ObjectKind};
+use crate::references::route_policy::redirect_uri_note;
 use crate::tenancy::owner::Conflict;
 use crate::tenancy::port_claims::{ListenerMode, Section};
 use crate::tenancy::port_owner::{Decision, PortOwner};
@@ -163,6 +164,9 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
         served.iter().filter_map(|at| Some((variants[*at].key.0?.clone(), variants[*at].rules.shared.clone())));
     for variant in variants.iter() {
         findings.extend(variant.findings());
+    }
+    for login in served.iter().flat_map(|at| &variants[*at].backends.logins) {
+        findings.push(redirect_uri_note(login, placements.keys().map(|(_, _, host, _)| host.as_str())));
     }
     let parts = DraftParts {
         generation: spec.0.metadata.generation,

@@ -97,6 +97,7 @@ impl Builder<'_, '_> {
         let bound = context.bind(self.field, spec.name, &references);
         let bound = bound.map_err(|problem| self.backends.unresolvable(problem))?;
         self.backends.route_policies.extend(bound.iter().map(|policy| policy.key.clone()));
+        self.backends.logins.extend(bound.iter().filter_map(|policy| policy.compiled.login().cloned()));
         let mut forward = forward?;
         let rewrites_path =
             changes.path.is_some() || forward.options.share_changes.iter().any(|one| one.path.is_some());

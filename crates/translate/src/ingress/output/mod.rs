@@ -32,6 +32,7 @@ use crate::collections::{SmallMap, SmallSet};
 use crate::model::{BackendRef, Draft, Finding, HostKey, Served, Severity, SharedResources, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
 use crate::references::pool::Server;
+use crate::references::route_policy::redirect_uri_note;
 
 /// Read access to the results of all earlier stages.
 pub(crate) trait OutputView: HostView {
@@ -100,6 +101,10 @@ pub(crate) fn output(view: &dyn OutputView, key: &NamespacedName) -> Option<(Out
         }
         if parsed.annotations.routing.canary.is_some() && builder.rejections().next().is_none() {
             builder.report_canary_routes();
+        }
+        for login in builder.resolved.route_policies.iter().filter_map(|(_, policy)| policy.login()) {
+            let hosts = parsed.domains.iter().filter(|(_, claim)| !claim.weak).map(|(host, _)| host.as_str());
+            builder.findings.push(redirect_uri_note(login, hosts));
         }
         builder.findings.extend(parsed.annotations.findings.iter().chain(&builder.resolved.findings).cloned());
         if builder.rejections().next().is_none()

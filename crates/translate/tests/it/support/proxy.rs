@@ -178,7 +178,7 @@ impl Proxy {
                 let route = external.target.literal().and_then(|path| self.find(table?, path).ok()??.1);
                 route.is_some_and(|route| !route.shared_host && act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
             });
-            let has_credentials = policy.basic.is_some() || policy.jwt.is_some();
+            let has_credentials = policy.basic.is_some() || policy.jwt.is_some() || policy.oidc.is_some();
             let denies_all = policy.rules.iter().any(|rule| rule.when.is_empty());
             (policy.allow.is_some() || has_credentials || denies_all || !authenticated).then_some(Outcome::Denied)
         })

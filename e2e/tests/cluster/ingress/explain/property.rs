@@ -162,7 +162,7 @@ fn has(request: &Request, need: Need) -> bool {
         Need::Subject => certificate == Some("admin"),
         Need::WithinLimits => true,
         Need::Password => request.headers.iter().any(|(_, value)| value == CREDENTIALS),
-        Need::Token => false,
+        Need::Token | Need::Session => false,
         Need::Approval => request.headers.iter().all(|(name, _)| name != "tell-auth"),
     }
 }

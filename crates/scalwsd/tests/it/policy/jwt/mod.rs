@@ -76,7 +76,13 @@ impl KeyServer {
     async fn proxy(&self, host: &str) -> Guarded {
         let mut guarded = Guarded::new().await;
         let members = MemberSource::Dns { host: host.to_owned(), port: self.port };
-        let pool = Body::Pool(PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None, restriction: None });
+        let pool = Body::Pool(PoolBody {
+            members,
+            protocol: UpstreamProtocol::Http1,
+            tls: None,
+            restriction: None,
+            other_servers: None,
+        });
         assert_eq!(
             guarded.fixture.commit([put(Kind::Pool, pool_name("keys").to_name(), None, &pool)]).await.not_live,
             []

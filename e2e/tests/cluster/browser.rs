@@ -33,10 +33,15 @@ pub(crate) struct Browser {
 
 impl Browser {
     pub(crate) fn open(url: &str) -> Result<Browser> {
+        Browser::with_flags(&[], url)
+    }
+
+    /// Starts Chromium with further flags, which replace those of the same name.
+    pub(crate) fn with_flags(flags: &[&str], url: &str) -> Result<Browser> {
         let profile = tempfile::tempdir()?;
         let mut command = Command::new("sh");
         command.args(["-c", START, "sh", &format!("--user-data-dir={}", profile.path().display())]);
-        command.args(geteuid().is_root().then_some("--no-sandbox")).process_group(0);
+        command.args(flags).args(geteuid().is_root().then_some("--no-sandbox")).process_group(0);
         command.env("HOME", profile.path()).env("TMPDIR", profile.path());
         let log = std::fs::File::create(profile.path().join("log"))?;
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).spawn()?;
