@@ -102,7 +102,9 @@ impl Protections {
         }));
 
         let has_several = policy.authentication().count() + usize::from(policy.allow.is_some()) > 1;
+        let checks_audience = policy.jwt.as_ref().is_some_and(|jwt| jwt.issuers().all(|it| !it.skip_audience_check));
         let checks = [
+            ("the audience check of JWTs", checks_audience),
             ("required claims", policy.jwt.as_ref().is_some_and(|jwt| !jwt.required_claims.is_empty())),
             ("required claims of the login", policy.oidc.as_ref().is_some_and(|it| !it.required_claims.is_empty())),
             ("all of several checks (satisfy: all)", has_several && policy.satisfy == Satisfy::All),
@@ -237,4 +239,25 @@ fn target(action: &Action) -> String {
         if shares.len() > 1 { format!("{target} (weight {weight})") } else { target }
     };
     shares.iter().map(describe).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn skipping_the_audience_check_of_any_issuer_loses_a_protection() {
+        let with_second_issuer = |audiences: &[&str]| {
+            let keys = json!({"file": "0".repeat(64)});
+            let second =
+                json!({"issuer": "b", "audiences": audiences, "skipAudienceCheck": audiences.is_empty(), "keys": keys});
+            let jwt = json!({"issuer": "a", "audiences": ["a"], "keys": keys, "additionalIssuers": [second]});
+            let mut protections = Protections::default();
+            protections.add(&serde_json::from_value(json!({"jwt": jwt})).unwrap());
+            protections
+        };
+        assert_eq!(with_second_issuer(&["b"]).missing_in(&with_second_issuer(&[])), ["the audience check of JWTs"]);
+    }
 }

@@ -90,3 +90,23 @@ fn explain_names_the_level_that_supplied_each_setting() -> Result<()> {
     }
     operator.run(&format!("{line} -o wide"), 0, &["backoff 25 ms; set by the route's own fields"]).map(drop)
 }
+
+#[test]
+fn explain_shows_the_options_of_a_policy() -> Result<()> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    let annotated = "metadata: {annotations: {scalws.io/policy: options}, ";
+    let ingress = ingress("shop", "tuned", "a.test", "web", 80).replacen("metadata: {", annotated, 1);
+    let options = [
+        ("limits: {allClients: true, concurrent: 9}", "9 concurrent, for all clients together"),
+        ("jwt: {issuer: i, skipAudienceCheck: true, jwks: {url: 'https://id.test/'}}", "audience NOT checked"),
+    ];
+    let spec = options.map(|(field, _)| field).join(", ");
+    let policy = "apiVersion: scalws.io/v1alpha1\nkind: RoutePolicy\nmetadata: {name: options, namespace: shop}";
+    shop.write("shop/tuned.yaml", &format!("{ingress}---\n{policy}\nspec: {{{spec}}}\n"))?;
+    let line = format!("explain a.test --dir {} --echo -o wide", shop.manifests().display());
+    let text = operator.run(&line, 0, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
+    for (_, wanted) in options {
+        ensure!(text.contains(wanted), "{wanted}: {text}");
+    }
+    Ok(())
+}

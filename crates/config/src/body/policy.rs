@@ -257,6 +257,8 @@ pub enum LimitKey {
     Header(String),
     /// This claim of the token or session that the same policy has validated. The limits then apply after its access controls.
     Claim(String),
+    /// Nothing: all clients count together.
+    AllClients,
 }
 
 /// A rate of requests.
@@ -301,8 +303,11 @@ pub struct Cors {
 pub struct Jwt {
     /// The required `iss` claim.
     pub issuer: String,
-    /// At least one. The `aud` claim must contain one of them.
+    /// At least one, or none with `skipAudienceCheck`. The `aud` claim must contain one of them.
     pub audiences: Vec<String>,
+    /// Accepts a token with any `aud` claim, or without one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub skip_audience_check: bool,
     /// The public keys.
     pub keys: Jwks,
     /// Claims, each with the lowercase header that carries it to the backend. Client headers with these names are
@@ -323,8 +328,12 @@ pub struct Jwt {
 impl Jwt {
     /// Returns the first issuer and the additional ones.
     pub fn issuers(&self) -> impl Iterator<Item = JwtIssuer> {
-        let first =
-            JwtIssuer { issuer: self.issuer.clone(), audiences: self.audiences.clone(), keys: self.keys.clone() };
+        let first = JwtIssuer {
+            issuer: self.issuer.clone(),
+            audiences: self.audiences.clone(),
+            skip_audience_check: self.skip_audience_check,
+            keys: self.keys.clone(),
+        };
         std::iter::once(first).chain(self.additional_issuers.iter().cloned())
     }
 
@@ -339,8 +348,11 @@ impl Jwt {
 pub struct JwtIssuer {
     /// The `iss` claim.
     pub issuer: String,
-    /// At least one. The `aud` claim must contain one of them.
+    /// At least one, or none with `skipAudienceCheck`. The `aud` claim must contain one of them.
     pub audiences: Vec<String>,
+    /// Accepts a token with any `aud` claim, or without one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub skip_audience_check: bool,
     /// The public keys.
     pub keys: Jwks,
 }

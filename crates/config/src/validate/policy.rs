@@ -56,9 +56,12 @@ fn check_jwt(jwt: &Jwt) -> Checked {
     jwt.issuers().try_for_each(|issuer| check_issuer(&issuer))
 }
 
-fn check_issuer(JwtIssuer { issuer, audiences, keys }: &JwtIssuer) -> Checked {
+fn check_issuer(JwtIssuer { issuer, audiences, skip_audience_check, keys }: &JwtIssuer) -> Checked {
     must(!issuer.is_empty(), "issuer: must not be empty")?;
-    must(!audiences.is_empty(), "audiences: at least one is required")?;
+    must(
+        audiences.is_empty() == *skip_audience_check,
+        "audiences: at least one is required, or none with skipAudienceCheck",
+    )?;
     must(audiences.iter().all(|audience| !audience.is_empty()), "audiences: a value is empty")?;
     match keys {
         Jwks::File(file) => digest("keys.file", file),
@@ -97,6 +100,7 @@ fn check_limits(limits: &Limits, has_claims: bool) -> Checked {
     each("key", &limits.key, |key| match key {
         LimitKey::Header(name) => header_name(name),
         LimitKey::Claim(name) => claim_name(name).and(must(has_claims, "a claim requires jwt or oidc")),
+        LimitKey::AllClients => Ok(()),
     })?;
     at_most("rates", limits.rates.len(), 4)?;
     each("rates", &limits.rates, |rate| {

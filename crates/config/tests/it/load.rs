@@ -138,6 +138,7 @@ fn invalid_rules_tokens_and_response_headers_make_a_policy_not_live() {
         (r#""rules":[{"status":200,"location":{}}]"#.into(), "not one of 301"),
         (r#""rules":[{"status":302,"location":{"target":[{"group":1}]}}]"#.into(), "capture groups"),
         (jwt("[]", &file), "jwt: audiences"),
+        (jwt(r#"["a"],"skipAudienceCheck":true"#, &file), "jwt: audiences"),
         (jwt(r#"["a"],"claimHeaders":[["sub","host"]]"#, &file), "reserved for the proxy"),
         (jwt(r#"["a"]"#, r#"{"file":"../key"}"#), "jwt: keys.file"),
         (r#""requestHeaders":"../key""#.into(), "requestHeaders"),

@@ -136,13 +136,14 @@ impl<'a> Explainer<'a> {
             limits.rates.iter().map(|rate| format!("{} in {} s (burst {})", rate.requests, rate.seconds, rate.burst));
         let all: Vec<_> = rates.chain(limits.concurrent.map(|limit| format!("{limit} concurrent"))).collect();
         let key = match &limits.key {
-            None => "client address".to_owned(),
-            Some(LimitKey::Header(name)) => format!("value of header {name}"),
-            Some(LimitKey::Claim(name)) => format!("value of claim {name}"),
+            None => "per client address".to_owned(),
+            Some(LimitKey::Header(name)) => format!("per value of header {name}"),
+            Some(LimitKey::Claim(name)) => format!("per value of claim {name}"),
+            Some(LimitKey::AllClients) => "for all clients together, per policy".to_owned(),
         };
         let route = if limits.per_route { ", route" } else { "" };
         let scope = if limits.fleet_wide { "; rates are fleet-wide if the proxies have a store" } else { " and proxy" };
-        self.record(Stage::Policy, "limits", origin, format!("{}, per {key}{route}{scope}", all.join(", ")));
+        self.record(Stage::Policy, "limits", origin, format!("{}, {key}{route}{scope}", all.join(", ")));
         let reason = if limits.rates.is_empty() { Reason::Concurrent } else { Reason::Rate };
         let otherwise = Outcome::response(reason, limits.status, "limit exceeded");
         self.conditions.push(Condition { any_of: vec![Need::WithinLimits], otherwise });
@@ -203,12 +204,13 @@ impl<'a> Explainer<'a> {
     }
 
     fn jwt(&mut self, jwt: &Jwt, origin: &[ObjectRef]) -> Condition {
-        let describe = |JwtIssuer { issuer, audiences, keys }| {
+        let describe = |JwtIssuer { issuer, audiences, skip_audience_check, keys }| {
             let keys = match &keys {
                 Jwks::File(_) => "a ConfigMap or Secret",
                 Jwks::Remote { host, .. } => host.as_str(),
             };
-            format!("issuer {issuer}, audience {}, keys from {keys}", audiences.join(" or "))
+            let audience = if skip_audience_check { "NOT checked".to_owned() } else { audiences.join(" or ") };
+            format!("issuer {issuer}, audience {audience}, keys from {keys}")
         };
         let mut detail = Vec::from_iter(jwt.issuers().map(describe)).join("; or ");
         detail.extend(jwt.cookie.iter().map(|name| format!("; also from cookie {name}")));

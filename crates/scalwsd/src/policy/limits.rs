@@ -49,6 +49,7 @@ enum Client<'a> {
     Header(&'a [u8]),
     Claim(u64),
     Address(IpAddr),
+    All,
 }
 
 /// One table for all policies, so that the memory bound does not depend on their number.
@@ -180,6 +181,7 @@ impl Limits {
             None => None,
             Some(LimitKey::Header(name)) => only_value(request.headers, name).map(|it| Client::Header(it.as_bytes())),
             Some(LimitKey::Claim(_)) => request.claim.map(Client::Claim),
+            Some(LimitKey::AllClients) => Some(Client::All),
         };
         (route.map(|name| name.source), keyed.unwrap_or(Client::Address(client_key(request.address))))
     }
@@ -245,6 +247,7 @@ impl Limits {
             Client::Header(value) => Digest::of(value).to_string(),
             Client::Claim(hash) => hash.to_string(),
             Client::Address(address) => address.to_string(),
+            Client::All => "all".to_owned(),
         };
         let stored = |&Rate { interval_ns, tolerance_ns, .. }| {
             let name = format!("{policy}\n{route}\n{client}\n{interval_ns}\n{tolerance_ns}");

@@ -10,9 +10,13 @@ pub struct PolicyJwt {
     /// The required value of the iss claim.
     #[schemars(length(min = 1))]
     pub issuer: String,
-    /// The aud claim must contain one of these.
+    /// The aud claim must contain one of these. Required unless skipAudienceCheck is set.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 16))]
     pub audiences: Vec<String>,
+    /// Accepts every token of this issuer, even one that was issued for another service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_audience_check: bool,
     /// The public keys, as a JSON Web Key Set (RFC 7517). Set exactly one field.
     pub jwks: PolicyJwks,
     /// The claims that are passed to the backend as headers. Clients cannot set these headers.
@@ -36,8 +40,12 @@ pub struct PolicyJwt {
 impl PolicyJwt {
     /// Returns all issuers, each with the path of its field.
     pub(crate) fn issuers(&self) -> impl Iterator<Item = (String, PolicyJwtIssuer)> {
-        let first =
-            PolicyJwtIssuer { issuer: self.issuer.clone(), audiences: self.audiences.clone(), jwks: self.jwks.clone() };
+        let first = PolicyJwtIssuer {
+            issuer: self.issuer.clone(),
+            audiences: self.audiences.clone(),
+            skip_audience_check: self.skip_audience_check,
+            jwks: self.jwks.clone(),
+        };
         let others = self.additional_issuers.iter().cloned().enumerate();
         let others = others.map(|(at, issuer)| (format!("spec.jwt.additionalIssuers[{at}]"), issuer));
         std::iter::once(("spec.jwt".to_owned(), first)).chain(others)
@@ -51,9 +59,13 @@ pub struct PolicyJwtIssuer {
     /// The value of the iss claim.
     #[schemars(length(min = 1))]
     pub issuer: String,
-    /// The aud claim must contain one of these.
+    /// The aud claim must contain one of these. Required unless skipAudienceCheck is set.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 16))]
     pub audiences: Vec<String>,
+    /// Accepts every token of this issuer, even one that was issued for another service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_audience_check: bool,
     /// The public keys, as a JSON Web Key Set (RFC 7517). Set exactly one field.
     pub jwks: PolicyJwks,
 }

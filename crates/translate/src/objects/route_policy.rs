@@ -53,7 +53,7 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyOidc")]
     pub oidc: Option<Box<PolicyOidc>>,
-    /// Limits per client and proxy.
+    /// Rate and concurrency limits, by default per client and proxy.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyLimits")]
     pub limits: Option<PolicyLimits>,
@@ -185,7 +185,7 @@ pub struct PolicyExternalAuth {
     pub always_set_cookie: bool,
 }
 
-/// Limits per client.
+/// Rate and concurrency limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PolicyLimits {
@@ -212,6 +212,9 @@ pub struct PolicyLimits {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", length(min = 1, max = 256))]
     pub by_claim: Option<String>,
+    /// Counts the requests of all clients together, instead of those of each address.
+    #[serde(skip_serializing_if = "is_default")]
+    pub all_clients: bool,
     /// Counts separately for each Ingress or route. Otherwise all routes of the policy share the counters.
     #[serde(skip_serializing_if = "is_default")]
     pub per_route: bool,

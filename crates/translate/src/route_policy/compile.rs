@@ -216,9 +216,11 @@ impl Compiler<'_> {
         each("spec.jwt.additionalIssuers", &spec.additional_issuers, ISSUERS_MAX - 1, |_, _| Ok(()))?;
         let mut issuers: Vec<JwtIssuer> = Vec::new();
         for (at, one) in spec.issuers() {
-            if one.audiences.is_empty() {
-                let why = "at least one is required, or tokens for other services would pass";
+            if one.audiences.is_empty() && !one.skip_audience_check {
+                let why = "at least one is required; to accept tokens for other services too, set skipAudienceCheck";
                 return invalid(&format!("{at}.audiences"), why);
+            } else if !one.audiences.is_empty() && one.skip_audience_check {
+                return invalid(&format!("{at}.skipAudienceCheck"), "audiences is set too; remove one of them");
             } else if issuers.iter().any(|earlier| earlier.issuer == one.issuer) {
                 return invalid(&format!("{at}.issuer"), "the issuer is listed twice; merge the audiences");
             }
@@ -226,13 +228,15 @@ impl Compiler<'_> {
             issuers.push(JwtIssuer {
                 issuer: required(&format!("{at}.issuer"), &one.issuer)?,
                 audiences: each(&format!("{at}.audiences"), &one.audiences, AUDIENCES_MAX, required)?,
+                skip_audience_check: one.skip_audience_check,
                 keys: self.keys(&format!("{at}.jwks"), &one.jwks, file)?,
             });
         }
-        let JwtIssuer { issuer, audiences, keys } = issuers.remove(0);
+        let JwtIssuer { issuer, audiences, skip_audience_check, keys } = issuers.remove(0);
         Ok(Jwt {
             issuer,
             audiences,
+            skip_audience_check,
             keys,
             additional_issuers: issuers,
             claim_headers: claim_rules::headers("spec.jwt.claimsToHeaders", &spec.claims_to_headers)?,
@@ -274,7 +278,11 @@ fn limits(spec: &PolicyLimits, has_claims: bool) -> Parsed<Limits> {
     }
     let exempt = networks("spec.limits.exemptSourceRanges", &spec.exempt_source_ranges)?;
     let key = match (&spec.by_header, &spec.by_claim) {
+        (None, None) if spec.all_clients => Some(LimitKey::AllClients),
         (None, None) => None,
+        _ if spec.all_clients => {
+            return invalid("spec.limits.allClients", "byHeader or byClaim is set too; remove one");
+        }
         (Some(name), None) => Some(LimitKey::Header(read_header_name("spec.limits.byHeader", name)?)),
         (None, Some(name)) if has_claims => Some(LimitKey::Claim(claim_name("spec.limits.byClaim", name)?)),
         (None, Some(_)) => return invalid("spec.limits.byClaim", "set jwt or oidc in the same policy"),

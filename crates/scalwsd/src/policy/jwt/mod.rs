@@ -115,12 +115,18 @@ impl Jwt {
 }
 
 impl Issuer {
-    fn new(name: &str, audiences: &[String], keys: KeySource) -> Issuer {
+    /// Without `audiences`, the `aud` claim is not checked.
+    fn new(name: &str, audiences: Option<&[String]>, keys: KeySource) -> Issuer {
         let validations = [AlgorithmFamily::Rsa, AlgorithmFamily::Ec, AlgorithmFamily::Ed].map(|family| {
             let mut validation = Validation::new_for_family(family);
-            validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+            if let Some(audiences) = audiences {
+                validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+                validation.set_audience(audiences);
+            } else {
+                validation.set_required_spec_claims(&["exp", "iss"]);
+                validation.validate_aud = false;
+            }
             validation.set_issuer(&[name]);
-            validation.set_audience(audiences);
             validation.validate_nbf = true;
             validation.leeway = LEEWAY_SECONDS;
             validation
@@ -131,7 +137,7 @@ impl Issuer {
     /// Returns the verifier for the ID tokens of an OpenID provider.
     pub(super) fn of_id_tokens(name: &str, client_id: &str, endpoint: Endpoint) -> Issuer {
         let keys = Remote { endpoint, format: KeySetFormat, cache: SharedCache::default() };
-        Issuer::new(name, &[client_id.to_owned()], KeySource::Remote(keys))
+        Issuer::new(name, Some(&[client_id.to_owned()]), KeySource::Remote(keys))
     }
 
     fn build(jwt: JwtIssuer, pools: &Pools, keys: &Keys, caches: &mut KeyCaches) -> Result<Issuer, Fault> {
@@ -152,7 +158,8 @@ impl Issuer {
                 KeySource::File(set)
             }
         };
-        Ok(Issuer::new(&jwt.issuer, &jwt.audiences, keys))
+        let audiences = (!jwt.skip_audience_check).then_some(jwt.audiences.as_slice());
+        Ok(Issuer::new(&jwt.issuer, audiences, keys))
     }
 
     /// Checks the signature, issuer, audience and validity period of a token, and returns its claims.

@@ -128,6 +128,20 @@ async fn only_valid_tokens_reach_the_backend() {
 }
 
 #[tokio::test]
+async fn skipping_the_audience_check_skips_no_other_check() {
+    let mut guarded = Guarded::new().await;
+    let mut jwt = guarded.jwt_with_file(&key_set(&["rsa1024", "rsa", "p256", "p384", "ed"]));
+    jwt["audiences"] = json!([]);
+    jwt["skipAudienceCheck"] = json!(true);
+    guarded.set_policy(json!({"jwt": jwt})).await;
+    for (name, token) in TOKENS["invalid"].as_object().unwrap() {
+        let expected = if name.ends_with(" audience") { 200 } else { 401 };
+        assert_eq!(guarded.get(&[&bearer(token)]).await.status, expected, "{name}");
+    }
+    assert_eq!(guarded.backend.requests(), 3);
+}
+
+#[tokio::test]
 async fn a_key_is_used_only_as_its_parameters_permit() {
     let mut guarded = Guarded::new().await;
     for (name, value, statuses) in [
