@@ -41,6 +41,9 @@ pub struct ForwardOptions {
     /// The load balancing algorithm.
     #[serde(default, skip_serializing_if = "is_default")]
     pub balancing: Balancing,
+    /// Ejects a member after this many consecutive 5xx responses. 0, the default, never does.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub eject_after_errors: u8,
     /// Replaces the listener's response compression.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression: Option<Box<Compression>>,

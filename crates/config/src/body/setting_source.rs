@@ -52,4 +52,5 @@ pub enum Setting {
     LoadBalancing,
     Compression,
     ProxyProtocol,
+    EjectAfterErrors,
 }

@@ -43,6 +43,9 @@ impl Explainer<'_> {
             let algorithm = Some(balancing(&forward.options.balancing));
             self.setting(route, Setting::LoadBalancing, Stage::Settings, "load balancing", algorithm);
         }
+        let errors = forward.options.eject_after_errors;
+        let ejection = (errors > 0).then(|| format!("after {errors} consecutive 5xx"));
+        self.setting(route, Setting::EjectAfterErrors, Stage::Settings, "ejection", ejection);
         let compression = forward.options.compression.as_deref().and_then(compression);
         self.setting(route, Setting::Compression, Stage::Settings, "compression", compression);
     }

@@ -39,6 +39,7 @@ pub(super) struct Options {
     pub(super) head_bytes: Option<u32>,
     pub(super) retry: Retry,
     pub(super) balancer: Balancer,
+    pub(super) eject_after_errors: u8,
     compression: Option<Box<Compression>>,
     pub(super) canary: Option<Box<Canary>>,
     pub(super) mirrors: Box<[Mirror]>,
@@ -175,6 +176,7 @@ impl Options {
             head_bytes: options.response_head_bytes,
             retry: options.retry.clone(),
             balancer: Balancer::of_shares(&options.balancing, &action.shares),
+            eject_after_errors: options.eject_after_errors,
             compression: options.compression.clone(),
             canary: canary.transpose().map_err(|why| format!("canary: {why}"))?.map(Box::new),
             mirrors: options

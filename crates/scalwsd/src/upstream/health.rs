@@ -1,7 +1,8 @@
 //! Decides from the outcomes of its requests when a member is an outlier, and when it gets a probe (ADR 0026).
 //!
 //! Clients choose their URLs and when to cancel, so a failure alone proves nothing. It counts only if the member has
-//! sent no response to anyone since the attempt began, and any response clears the record. Times are milliseconds.
+//! sent no response to anyone since the attempt began, and any response clears the record. Only if a route opts in
+//! do 5xx responses count too. Times are milliseconds.
 
 /// The first ejection is short, because the member may be healthy. The caller adds a random time up to this.
 pub(super) const FIRST_EJECTION_MS: u64 = 1_000;
@@ -14,7 +15,7 @@ const TIMEOUT_SILENCE_MS: u64 = 100;
 /// The consecutive error responses after which a member is failing.
 const ERRORS_MAX: u8 = 3;
 
-/// Why an attempt got no response.
+/// Why an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
     /// A timeout of the route expired.
@@ -23,6 +24,8 @@ pub(super) enum Failure {
     Reset,
     /// The client went away.
     Cancelled,
+    /// The response was one 5xx too many for the route.
+    ServerError,
 }
 
 impl Failure {
@@ -31,11 +34,12 @@ impl Failure {
             Failure::Timeout => "timeout",
             Failure::Reset => "reset",
             Failure::Cancelled => "cancelled",
+            Failure::ServerError => "5xx",
         }
     }
 }
 
-/// An attempt that got no response.
+/// An attempt that failed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FailedAttempt {
     pub(super) failure: Failure,
@@ -60,6 +64,8 @@ pub(super) enum Admission {
 pub(super) struct Health<G> {
     responses: u32,
     errors: u8,
+    /// The consecutive 5xx responses, to all routes together.
+    server_errors: u8,
     /// Boxed, because most members have none.
     streak: Option<Box<Streak<G>>>,
 }
@@ -76,14 +82,14 @@ struct Streak<G> {
 struct Ejection<G> {
     next_probe_ms: u64,
     probes: u32,
-    /// A timeout or reset has followed the first probe.
+    /// A failure other than a cancellation has followed the first probe.
     is_confirmed: bool,
     _guard: G,
 }
 
 impl<G> Health<G> {
     pub(super) fn new() -> Health<G> {
-        Health { responses: 0, errors: 0, streak: None }
+        Health { responses: 0, errors: 0, server_errors: 0, streak: None }
     }
 
     /// Returns a number that changes with each response.
@@ -118,11 +124,43 @@ impl<G> Health<G> {
         self.streak.as_ref().is_some_and(|streak| streak.last_failure_ms >= since_ms)
     }
 
-    /// Records a response head, and returns whether it readmits the member.
+    /// Returns whether the last attempt got a response other than 5xx, or there was none.
+    pub(super) fn is_responding_well(&self) -> bool {
+        self.server_errors == 0 && self.streak.is_none()
+    }
+
+    /// Records a response head other than 5xx, and returns whether it readmits the member.
     pub(super) fn record_response(&mut self, is_error: bool) -> bool {
         self.responses = self.responses.wrapping_add(1);
         self.errors = if is_error { self.errors.saturating_add(1) } else { 0 };
+        self.server_errors = 0;
         self.streak.take().is_some_and(|streak| streak.ejection.is_some())
+    }
+
+    /// Records a 5xx response head, and returns whether it readmits the member. It does unless 5xx caused the ejection.
+    pub(super) fn record_server_error(&mut self) -> bool {
+        if let Some(Streak { first, ejection: Some(ejection), .. }) = self.streak.as_deref_mut()
+            && first.failure == Failure::ServerError
+        {
+            ejection.is_confirmed |= ejection.probes > 0;
+            return false;
+        }
+        let server_errors = self.server_errors.saturating_add(1);
+        let is_readmitted = self.record_response(true);
+        self.server_errors = server_errors;
+        is_readmitted
+    }
+
+    /// Counts the last response as a failure if it was at least the `limit`th 5xx in a row, and returns that failure.
+    /// The member should then be compared with the others.
+    pub(super) fn check_server_errors(&mut self, limit: u8, now_ms: u64) -> Option<FailedAttempt> {
+        if self.server_errors < limit || self.streak.is_some() {
+            return None;
+        }
+        let failure = Failure::ServerError;
+        let first = FailedAttempt { failure, responses: self.responses, began_ms: now_ms, ended_ms: now_ms };
+        self.streak = Some(Box::new(Streak { first, last_failure_ms: now_ms, ejection: None }));
+        Some(first)
     }
 
     /// Records a failure. If the member should be compared with the others, returns when its failures began.
@@ -144,7 +182,7 @@ impl<G> Health<G> {
         let is_outlier = match failure {
             Failure::Timeout => ended_ms >= first.began_ms + TIMEOUT_SILENCE_MS,
             // Requests that end together, such as those of one client, are one failure.
-            Failure::Reset | Failure::Cancelled => {
+            Failure::Reset | Failure::Cancelled | Failure::ServerError => {
                 began_ms >= first.ended_ms && ended_ms >= first.began_ms + SILENCE_MS
             }
         };
@@ -251,5 +289,33 @@ mod tests {
             fail(&mut health, failure, 1_000, 4_000);
             assert_eq!(health.is_confirmed_outlier(), confirms, "{failure:?}");
         }
+    }
+
+    #[test]
+    fn only_consecutive_5xx_reach_the_limit() {
+        let mut health = Health::<()>::new();
+        let reached = [503, 503, 404, 503, 503, 503, 503, 200].map(|status| {
+            if status == 503 {
+                health.record_server_error()
+            } else {
+                health.record_response(status == 404)
+            };
+            health.check_server_errors(3, 0).is_some()
+        });
+        assert_eq!(reached, [false, false, false, false, false, true, true, false]);
+    }
+
+    #[test]
+    fn a_5xx_readmits_only_a_member_that_was_ejected_for_not_responding() {
+        assert!(ejected().record_server_error());
+
+        let mut health = Health::new();
+        health.record_server_error();
+        health.check_server_errors(1, 0).unwrap();
+        assert!(health.eject(1_000, || ()));
+        assert!(!health.record_server_error() && !health.is_confirmed_outlier(), "a request that was in flight");
+        assert_eq!(health.admit(1_000), Admission::Probe);
+        assert!(!health.record_server_error() && health.is_confirmed_outlier(), "the probe");
+        assert!(health.record_response(false));
     }
 }

@@ -126,7 +126,7 @@ impl Member {
         self.usable_from_ms.load(Ordering::Relaxed) > now_ms
     }
 
-    /// Returns whether the member is ejected because it has stopped responding to HTTP requests.
+    /// Returns whether the member is ejected because its HTTP requests fail.
     pub fn is_ejected(&self) -> bool {
         self.health().is_ejected()
     }

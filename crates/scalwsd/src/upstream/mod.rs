@@ -199,6 +199,7 @@ impl Pool {
             deadline: Some(deadline),
             retry: &Retry::default(),
             retries: DEFAULT_RETRIES,
+            eject_after_errors: 0,
             head_bytes: None,
             keep_alive_ms: DEFAULT_IDLE_MS,
             progress: None,

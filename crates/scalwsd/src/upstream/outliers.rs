@@ -9,7 +9,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 use super::Pool;
-use super::health::{FIRST_EJECTION_MS, FailedAttempt, Failure};
+use super::health::{FIRST_EJECTION_MS, FailedAttempt, Failure, Health};
 use super::member::{ConnectError, EjectedCount, Member};
 use crate::clock;
 use crate::protocol::body::{Progress, Stage};
@@ -29,11 +29,11 @@ pub struct OutlierMetrics {
 impl OutlierMetrics {
     pub(crate) fn register(registry: &mut Registry) -> Arc<OutlierMetrics> {
         let metrics = OutlierMetrics::default();
-        for failure in [Failure::Timeout, Failure::Reset, Failure::Cancelled] {
+        for failure in [Failure::Timeout, Failure::Reset, Failure::Cancelled, Failure::ServerError] {
             metrics.ejections_for(failure);
         }
-        let help = "Endpoints ejected for not responding, by the reason of the last failure: `timeout`, `reset` or \
-                    `cancelled` (by the client)";
+        let help = "Endpoints ejected, by the reason of the last failure: `timeout`, `reset`, `cancelled` (by the \
+                    client) or `5xx`";
         registry.register("upstream_ejections", help, metrics.ejections.clone());
         registry.register("upstream_members_ejected", "Endpoints that are ejected", metrics.ejected.clone());
         Arc::new(metrics)
@@ -72,17 +72,25 @@ impl<'a> PendingAttempt<'a> {
         PendingAttempt::begin(self.pool, member, self.progress)
     }
 
-    /// Records a response head.
-    pub(super) fn responded<B>(mut self, response: &Response<B>) {
+    /// Records a response head. `eject_after_errors` is the route's limit of consecutive 5xx, or 0 for none.
+    pub(super) fn responded<B>(mut self, response: &Response<B>, eject_after_errors: u8) {
         const GRPC_STATUS: http::HeaderName = http::HeaderName::from_static("grpc-status");
         self.failure = None;
         // A gRPC call that fails immediately has status 200 and no trailers.
         let is_grpc_error = response.headers().get(GRPC_STATUS).is_some_and(|status| status != "0");
-        let is_readmitted = self.member.health().record_response(response.status().as_u16() >= 400 || is_grpc_error);
+        let status = response.status();
+        let is_readmitted = if status.is_server_error() {
+            self.member.health().record_server_error()
+        } else {
+            self.member.health().record_response(status.as_u16() >= 400 || is_grpc_error)
+        };
         if is_readmitted {
             let namespace = &*self.pool.account.namespace;
             let member = self.member.address;
             tracing::info!(namespace, %member, repeats = true, "ejected endpoint responded; readmitting it");
+        }
+        if status.is_server_error() && eject_after_errors > 0 {
+            self.pool.check_server_errors(&self.member, eject_after_errors);
         }
     }
 
@@ -116,12 +124,22 @@ impl Drop for PendingAttempt<'_> {
 impl Pool {
     fn record_failure(&self, member: &Member, attempt: FailedAttempt) {
         let Some(since_ms) = member.health().record_failure(attempt) else { return };
+        self.eject(member, attempt, |peer| !peer.has_failed_since(since_ms));
+    }
+
+    fn check_server_errors(&self, member: &Member, limit: u8) {
+        let Some(attempt) = member.health().check_server_errors(limit, clock::now_ms()) else { return };
+        self.eject(member, attempt, Health::is_responding_well);
+    }
+
+    /// Ejects an outlier after its failed `attempt`, if [`may_eject`] allows it.
+    fn eject(&self, member: &Member, attempt: FailedAttempt, is_healthy: impl Fn(&Health<EjectedCount>) -> bool) {
         let mut next_comparison_ms = self.targets.next_comparison_ms.lock();
         if attempt.ended_ms < *next_comparison_ms {
             return;
         }
         let members = self.targets.load();
-        if !may_eject(&members, member, since_ms) {
+        if !may_eject(&members, member, is_healthy) {
             *next_comparison_ms = attempt.ended_ms + (members.len() / MEMBERS_PER_MS) as u64;
             return;
         }
@@ -134,14 +152,14 @@ impl Pool {
             let namespace = &*self.account.namespace;
             let member = member.address;
             let reason = attempt.failure.as_str();
-            tracing::warn!(namespace, %member, reason, repeats = true, "endpoint does not respond; ejecting it");
+            tracing::warn!(namespace, %member, reason, repeats = true, "endpoint is failing; ejecting it");
         }
     }
 }
 
-/// Returns whether `member`, which has been failing since `since_ms`, may be ejected. If all members have failed in
-/// that time, the cause is the requests or something that the members share.
-fn may_eject(members: &[Arc<Member>], member: &Member, since_ms: u64) -> bool {
+/// Returns whether `member` may be ejected. If no other member `is_healthy`, the cause is the requests or something
+/// that the members share.
+fn may_eject(members: &[Arc<Member>], member: &Member, is_healthy: impl Fn(&Health<EjectedCount>) -> bool) -> bool {
     let mut is_listed = false;
     let mut ejected = 0;
     let mut has_healthy_peer = false;
@@ -152,7 +170,7 @@ fn may_eject(members: &[Arc<Member>], member: &Member, since_ms: u64) -> bool {
         } else if health.is_ejected() {
             ejected += 1;
         } else {
-            has_healthy_peer |= !health.has_failed_since(since_ms);
+            has_healthy_peer |= is_healthy(&health);
         }
     }
     is_listed && has_healthy_peer && ejected < members.len().div_ceil(EJECTED_SHARE)
@@ -171,7 +189,7 @@ mod tests {
         let began_ms = std::mem::replace(now_ms, *now_ms + 3_000);
         let attempt = FailedAttempt { failure: Failure::Cancelled, responses: 0, began_ms, ended_ms: *now_ms };
         let since_ms = member.health().record_failure(attempt);
-        if since_ms.is_some_and(|since_ms| may_eject(members, member, since_ms)) {
+        if since_ms.is_some_and(|since_ms| may_eject(members, member, |peer| !peer.has_failed_since(since_ms))) {
             member.health().eject(u64::MAX, || EjectedCount::new(gauge));
         }
     }

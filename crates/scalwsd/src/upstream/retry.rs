@@ -56,6 +56,8 @@ pub struct Attempts<'a> {
     pub retry: &'a Retry,
     /// The maximum number of retries.
     pub retries: u8,
+    /// The consecutive 5xx responses after which a member is ejected, or 0 for never.
+    pub eject_after_errors: u8,
     /// Raises the size limit of the response head.
     pub head_bytes: Option<u32>,
     /// How long a connection may be idle and still be reused.
@@ -375,7 +377,7 @@ impl Attempts<'_> {
         };
         sender.timer = timer;
         match &sent {
-            Ok(Ok(response)) => pending.responded(response),
+            Ok(Ok(response)) => pending.responded(response, self.eject_after_errors),
             Ok(Err(failure)) if failure.is_unreachable => pending.failed(Some(Failure::Timeout)),
             // A healthy member may close an idle connection as it is reused.
             Ok(Err(_)) => pending.failed((!reused).then_some(Failure::Reset)),

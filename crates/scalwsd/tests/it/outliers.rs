@@ -8,7 +8,7 @@ use config::{Balancing, ForwardAction};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use crate::backend::{Backend, read_head, scripted};
+use crate::backend::{Backend, read_head, responding, scripted};
 use crate::client::{connect, get, read_reply, send, until, within};
 use crate::fixture::{Fixture, set_name};
 
@@ -201,4 +201,44 @@ async fn cancelling_slow_requests_or_uploads_ejects_no_healthy_member() {
         scenario(slow, 1, true),
         scenario("POST / HTTP/1.1\r\nHost: web\r\nContent-Length: 9\r\n\r\nhalf", 1, false),
     );
+}
+
+/// Serves `broken` members that always return 503 and `healthy` others. Returns how many of 60 requests fail.
+async fn failures_of_60(fixture: &mut Fixture, broken: usize, healthy: usize, eject_after_errors: u8) -> usize {
+    let mut members = Vec::new();
+    for status in [vec![503; broken], vec![200; healthy]].concat() {
+        let response = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+        members.push(responding(response).await);
+    }
+    let change = |forward: &mut ForwardAction| {
+        forward.options.balancing = Balancing::RoundRobin;
+        forward.options.eject_after_errors = eject_after_errors;
+    };
+    fixture.serve("web", &Vec::from_iter(members.iter().map(String::as_str)), change).await;
+    let mut failures = 0;
+    for _ in 0..60 {
+        failures += usize::from(get(fixture.http, "web", "/").await.status == 503);
+    }
+    failures
+}
+
+#[tokio::test]
+async fn consecutive_5xx_eject_a_member_only_if_the_route_opts_in() {
+    let mut fixture = Fixture::new().await;
+    assert_eq!((failures_of_60(&mut fixture, 1, 3, 0).await, ejections(&fixture)), (15, 0));
+
+    let mut fixture = Fixture::new().await;
+    let failures = failures_of_60(&mut fixture, 1, 3, 3).await;
+    // The first probe may be among the requests.
+    assert!((3..=4).contains(&failures), "{failures} requests failed");
+    assert!(has_metric(&fixture, "ejections_total{reason=\"5xx\"} 1") && has_metric(&fixture, "members_ejected 1"));
+}
+
+#[tokio::test]
+async fn consecutive_5xx_eject_at_most_a_third_and_none_if_all_members_fail() {
+    for (broken, healthy, expected) in [(5, 1, 2), (6, 0, 0)] {
+        let mut fixture = Fixture::new().await;
+        failures_of_60(&mut fixture, broken, healthy, 2).await;
+        assert_eq!(ejections(&fixture), expected, "with {broken} broken members");
+    }
 }

@@ -76,6 +76,11 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyLoadBalancing")]
     pub load_balancing: Option<PolicyLoadBalancing>,
+    /// Ejects an endpoint after this many consecutive 5xx responses, which clients may be able to provoke. At most a third
+    /// of the endpoints are ejected. 0 turns this off. The most specific level wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u8")]
+    pub eject_after_errors: Option<u8>,
     /// Response compression, instead of that of the fleet. The most specific level wins.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyCompression")]

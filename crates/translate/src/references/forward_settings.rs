@@ -18,6 +18,7 @@ pub(crate) enum Value {
     /// The number of retries, and their conditions.
     Retry(u8, Retry),
     LoadBalancing(Balancing),
+    EjectAfterErrors(u8),
     Compression(Compression),
     ProxyProtocol(Option<ProxyProtocol>),
 }
@@ -115,6 +116,7 @@ impl OwnSettings {
                 }
                 forward.options.balancing = balancing;
             }
+            Value::EjectAfterErrors(errors) => forward.options.eject_after_errors = errors,
             Value::Compression(compression) => forward.options.compression = Some(Box::new(compression)),
             Value::ProxyProtocol(_) => {}
         }
@@ -131,6 +133,7 @@ impl Value {
             Value::BackendRequestTimeout(_) => Setting::BackendRequestTimeout,
             Value::Retry(..) => Setting::Retry,
             Value::LoadBalancing(_) => Setting::LoadBalancing,
+            Value::EjectAfterErrors(_) => Setting::EjectAfterErrors,
             Value::Compression(_) => Setting::Compression,
             Value::ProxyProtocol(_) => Setting::ProxyProtocol,
         }

@@ -68,6 +68,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         timeouts: _,
         retry: _,
         load_balancing: _,
+        eject_after_errors: _,
         compression: _,
         backend_proxy_protocol: _,
     } = spec;

@@ -129,6 +129,7 @@ impl Builder<'_, '_> {
         let recording = fleet.map(|fleet| fleet.recording.clone()).unwrap_or_default();
         let mut base = RouteAction { response_headers: changes.response_headers, recording, ..RouteAction::of(action) };
         own_settings(spec).apply(bound.iter().map(BoundPolicy::forwarding), &mut base);
+        self.restrict_ejection(&mut base.action);
         if policy_bytes(&bound, &base) > POLICY_BYTES_MAX {
             let why = "the names and settings of the rule's RoutePolicies exceed 3 KiB; use fewer, or shorter names";
             return Err(self.backends.unresolvable(Problem::new("PolicyInvalid", self.field, why)));
@@ -197,6 +198,22 @@ impl Builder<'_, '_> {
             forward.options.balancing = Balancing::Cookie(Box::new(self.affinity(session)?));
         }
         Ok(forward)
+    }
+
+    /// An ejection affects all routes of a Service, so only those of its own namespace may ask for one.
+    fn restrict_ejection(&mut self, action: &mut Action) {
+        let Action::Forward(forward) = action else { return };
+        let namespace = self.route.0.metadata.namespace();
+        if forward.options.eject_after_errors > 0
+            && let Some(pool) = forward.shares.iter().filter_map(Share::pool).find(|pool| pool.namespace != namespace)
+        {
+            let message = format!(
+                "ejectAfterErrors is ignored, because Service {}/{} is in another namespace; move the route there",
+                pool.namespace, pool.service
+            );
+            self.backends.findings.push(Finding::note(reasons::FIELD_IGNORED, self.field, message));
+            forward.options.eject_after_errors = 0;
+        }
     }
 
     fn timeouts(&self, spec: &RuleSpec<'_>) -> Result<Timeouts, Problem> {
