@@ -233,7 +233,10 @@ fn target(action: &Action) -> String {
     };
     let describe = |share: &Share| {
         let (target, weight) = match share {
-            Share::Pool { name, weight } => (format!("{}/{}:{}", name.namespace, name.service, name.port), weight),
+            Share::Pool { name, weight } => {
+                let address = if translate::uses_cluster_ip(name) { " (cluster IP)" } else { "" };
+                (format!("{}/{}:{}{address}", name.namespace, name.service, name.port), weight)
+            }
             Share::Status { status, weight } => (status.to_string(), weight),
         };
         if shares.len() > 1 { format!("{target} (weight {weight})") } else { target }
@@ -259,5 +262,15 @@ mod tests {
             protections
         };
         assert_eq!(with_second_issuer(&["b"]).missing_in(&with_second_issuer(&[])), ["the audience check of JWTs"]);
+    }
+
+    #[test]
+    fn the_cluster_ip_is_another_target_than_the_endpoints() {
+        let through = |variant: &str| {
+            let name =
+                config::PoolName { namespace: "a".into(), service: "web".into(), port: 80, variant: variant.into() };
+            target(&Action::Forward(config::ForwardAction::to(vec![Share::Pool { name, weight: 1 }])))
+        };
+        assert_eq!(["h2", "ip-h2"].map(through), ["a/web:80", "a/web:80 (cluster IP)"]);
     }
 }

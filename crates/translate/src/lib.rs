@@ -66,7 +66,7 @@ pub use model::{
 pub use objects::{DecodeError, NamespacedName, Object, ObjectId, ObjectKind, SecretBytes};
 pub use owner_table::OwnerTable;
 pub use references::certificate::leaf_of;
-pub use references::pool::set_name;
+pub use references::pool::{set_name, uses_cluster_ip};
 pub use references::route_policy::route_policy_resource;
 pub use references::subrequest::ServiceHost;
 pub use work::estimate_work;

@@ -100,6 +100,7 @@ fn explain_shows_the_options_of_a_policy() -> Result<()> {
         ("limits: {allClients: true, concurrent: 9}", "9 concurrent, for all clients together"),
         ("jwt: {issuer: i, skipAudienceCheck: true, jwks: {url: 'https://id.test/'}}", "audience NOT checked"),
         ("ejectAfterErrors: 5", "ejection RoutePolicy/shop/options after 5 consecutive 5xx"),
+        ("backendAddress: Endpoints", "backend address RoutePolicy/shop/options endpoints"),
     ];
     let spec = options.map(|(field, _)| field).join(", ");
     let policy = "apiVersion: scalws.io/v1alpha1\nkind: RoutePolicy\nmetadata: {name: options, namespace: shop}";

@@ -53,4 +53,5 @@ pub enum Setting {
     Compression,
     ProxyProtocol,
     EjectAfterErrors,
+    BackendAddress,
 }

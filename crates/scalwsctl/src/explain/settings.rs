@@ -46,6 +46,11 @@ impl Explainer<'_> {
         let errors = forward.options.eject_after_errors;
         let ejection = (errors > 0).then(|| format!("after {errors} consecutive 5xx"));
         self.setting(route, Setting::EjectAfterErrors, Stage::Settings, "ejection", ejection);
+        if route.sources.iter().any(|source| source.settings.contains(&Setting::BackendAddress)) {
+            let has_cluster_ip = forward.shares.iter().filter_map(Share::pool).any(translate::uses_cluster_ip);
+            let address = if has_cluster_ip { "cluster IP" } else { "endpoints" };
+            self.setting(route, Setting::BackendAddress, Stage::Settings, "backend address", Some(address.to_owned()));
+        }
         let compression = forward.options.compression.as_deref().and_then(compression);
         self.setting(route, Setting::Compression, Stage::Settings, "compression", compression);
     }

@@ -18,6 +18,7 @@ use crate::objects::{NamespacedName, ObjectKind, ProxySettings, StringMap};
 use crate::references::address;
 use crate::references::certificate::{self, CertificateState};
 use crate::references::files::{self, Files};
+use crate::references::forward_settings::ForwardSettings;
 use crate::references::grant::Referrer;
 use crate::references::policy::Policy;
 use crate::references::policy_chain::PolicyChain;
@@ -53,6 +54,11 @@ pub(crate) struct ResolvedAnnotations {
 }
 
 impl ResolvedAnnotations {
+    /// Returns the forwarding settings of the RoutePolicies, in order.
+    pub(crate) fn forwarding(&self) -> impl Iterator<Item = (Level, &ForwardSettings)> + Clone {
+        self.route_policies.iter().map(|(level, policy)| (*level, &policy.forwarding))
+    }
+
     /// Adds the policies of the Ingress to those of its fleet. `exemption` applies to all of them.
     pub(crate) fn chain<'a>(&'a self, mut chain: PolicyChain<'a>, exemption: Option<AuthExemption>) -> PolicyChain<'a> {
         chain.global_auth_exemption = chain.global_auth_exemption.max(exemption);

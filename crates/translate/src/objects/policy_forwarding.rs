@@ -90,6 +90,16 @@ pub struct PolicyCompression {
     pub min_bytes: Option<u32>,
 }
 
+/// The address of a Service that the proxy connects to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]
+pub enum PolicyBackendAddress {
+    #[default]
+    Endpoints,
+    #[serde(rename = "ClusterIP")]
+    ClusterIp,
+}
+
 /// A version of the PROXY protocol, or None to override an outer level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]

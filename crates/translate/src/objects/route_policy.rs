@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::policy_forwarding::{
-    PolicyCompression, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
+    PolicyBackendAddress, PolicyCompression, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
 };
 use super::policy_jwt::PolicyJwt;
 use super::policy_oidc::PolicyOidc;
@@ -85,6 +85,11 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyCompression")]
     pub compression: Option<PolicyCompression>,
+    /// Sends HTTP requests to the Endpoints (the default) or the ClusterIP of a Service, as service meshes need. Headless
+    /// Services and those with forbidden endpoints always use their endpoints. The most specific level wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PolicyBackendAddress")]
+    pub backend_address: Option<PolicyBackendAddress>,
     /// Starts each TCP connection to the backend with a PROXY protocol header of this version. HTTP requests then get a
     /// new connection each. The most specific level wins.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -7,6 +7,8 @@ use config::{
     SettingSource, Timeouts,
 };
 
+use crate::objects::PolicyBackendAddress;
+
 /// The value of one setting. Times are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
@@ -20,6 +22,8 @@ pub(crate) enum Value {
     LoadBalancing(Balancing),
     EjectAfterErrors(u8),
     Compression(Compression),
+    /// Selects the pools, so the route reads it with [`OwnSettings::of_policies`] before it builds them.
+    BackendAddress(PolicyBackendAddress),
     ProxyProtocol(Option<ProxyProtocol>),
 }
 
@@ -46,6 +50,20 @@ impl OwnSettings {
     pub(crate) fn new(body_bytes: Option<u64>, settings: &[(Setting, bool)]) -> OwnSettings {
         let settings = settings.iter().filter(|(_, is_set)| *is_set).map(|(setting, _)| *setting).collect();
         OwnSettings { body_bytes, settings }
+    }
+
+    /// Returns the value that wins in [`OwnSettings::apply`], unless the route has its own or no policy has one.
+    pub(crate) fn of_policies<'a>(
+        &self,
+        setting: Setting,
+        policies: impl Iterator<Item = (Level, &'a ForwardSettings)>,
+    ) -> Option<&'a Value> {
+        if self.settings.contains(&setting) {
+            return None;
+        }
+        let values = policies.flat_map(|(level, policy)| policy.values.iter().map(move |value| (level, value)));
+        let values = values.filter(|(_, value)| value.setting() == setting);
+        values.min_by_key(|(level, _)| std::cmp::Reverse(*level)).map(|(_, value)| value)
     }
 
     /// Applies the policies of a route to its action, which has the route's own values and the defaults of its API.
@@ -118,7 +136,7 @@ impl OwnSettings {
             }
             Value::EjectAfterErrors(errors) => forward.options.eject_after_errors = errors,
             Value::Compression(compression) => forward.options.compression = Some(Box::new(compression)),
-            Value::ProxyProtocol(_) => {}
+            Value::BackendAddress(_) | Value::ProxyProtocol(_) => {}
         }
         true
     }
@@ -135,6 +153,7 @@ impl Value {
             Value::LoadBalancing(_) => Setting::LoadBalancing,
             Value::EjectAfterErrors(_) => Setting::EjectAfterErrors,
             Value::Compression(_) => Setting::Compression,
+            Value::BackendAddress(_) => Setting::BackendAddress,
             Value::ProxyProtocol(_) => Setting::ProxyProtocol,
         }
     }

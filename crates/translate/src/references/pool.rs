@@ -22,7 +22,7 @@ pub(crate) struct PoolOptions<'a> {
     pub(crate) protocol: UpstreamProtocol,
     /// Whether the port is a UDP port. The protocol must then be `Raw`, without other options.
     pub(crate) udp: bool,
-    /// Whether to connect to the cluster IP, if the Service has one.
+    /// Whether to connect to the cluster IP, if the Service has one and the port has no forbidden endpoints.
     pub(crate) cluster_ip: bool,
     /// Lacks the CA bundle.
     pub(crate) tls: Option<BackendTls>,
@@ -53,10 +53,15 @@ impl<'a> PoolOptions<'a> {
     }
 }
 
+/// Returns whether a pool connects to the cluster IP of its Service instead of the endpoints.
+pub fn uses_cluster_ip(pool: &PoolName) -> bool {
+    pool.variant.starts_with(CLUSTER_IP)
+}
+
 /// Returns the name of the member set that a pool uses.
 pub fn set_name(pool: &PoolName) -> MemberSetName {
     // Service names cannot contain dots, so this cannot collide.
-    let ending = if pool.variant.starts_with(CLUSTER_IP) { ".cluster-ip" } else { "" };
+    let ending = if uses_cluster_ip(pool) { ".cluster-ip" } else { "" };
     MemberSetName {
         namespace: pool.namespace.clone(),
         service: [&pool.service, ending].concat(),
@@ -83,7 +88,9 @@ pub(crate) fn of_service(
     port: u16,
     options: &PoolOptions<'_>,
 ) -> PoolName {
-    let address = if options.cluster_ip { info.cluster_ip } else { None };
+    // The cluster IP would also reach the forbidden endpoints.
+    let has_forbidden = info.excluded.contains_key(&(Transport::Tcp, port));
+    let address = if options.cluster_ip && !has_forbidden { info.cluster_ip } else { None };
     let mut options = PoolOptions { cluster_ip: address.is_some(), ..options.clone() };
     let mut backend = BackendRef::new(service, Transport::Tcp, port);
     let name = PoolName { variant: options.variant(), ..backend.plain_pool() };

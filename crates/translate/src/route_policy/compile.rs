@@ -70,6 +70,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         load_balancing: _,
         eject_after_errors: _,
         compression: _,
+        backend_address: _,
         backend_proxy_protocol: _,
     } = spec;
     each("spec.targetRefs", target_refs, TARGETS_MAX, target)?;

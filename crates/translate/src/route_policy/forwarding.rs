@@ -21,6 +21,7 @@ pub(super) fn values(spec: &RoutePolicySpec) -> Parsed<Vec<Value>> {
     values.extend(spec.load_balancing.as_ref().map(balancing).transpose()?.map(Value::LoadBalancing));
     values.extend(spec.eject_after_errors.map(Value::EjectAfterErrors));
     values.extend(spec.compression.as_ref().map(compression).transpose()?.map(Value::Compression));
+    values.extend(spec.backend_address.map(Value::BackendAddress));
     values.extend(spec.backend_proxy_protocol.map(|version| Value::ProxyProtocol(version.into())));
     Ok(values)
 }

@@ -179,6 +179,7 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (json!({"jwt": {"issuer": "i", "jwks": {"secretName": "s"}}}), "spec.jwt.audiences: at least one"),
         (with_jwt("skipAudienceCheck", json!(true)), "spec.jwt.skipAudienceCheck"),
         (json!({"ejectAfterErrors": 256}), "spec.ejectAfterErrors"),
+        (json!({"backendAddress": "Service"}), "spec.backendAddress: expected `Endpoints` or `ClusterIP`"),
         (json!({"limits": {"concurrent": 1, "fleetWide": true}}), "spec.limits.fleetWide"),
         (json!({"limits": {"concurrent": 1, "byClaim": "sub"}}), "spec.limits.byClaim"),
         (json!({"limits": {"concurrent": 1, "byHeader": "a b"}}), "spec.limits.byHeader"),

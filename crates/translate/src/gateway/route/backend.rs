@@ -9,7 +9,7 @@ use crate::gateway::backend_tls::{self, TlsPolicyView};
 use crate::gateway::grant;
 use crate::gateway::problem::Problem;
 use crate::model::{BackendRef, Finding, SharedResources};
-use crate::objects::{NamespacedName, Namespaces, ObjectId, ObjectKind, ServicePort};
+use crate::objects::{NamespacedName, Namespaces, ObjectId, ObjectKind, PolicyBackendAddress, ServicePort};
 use crate::references::backend::ServiceInfo;
 use crate::references::pool::{self, PoolOptions};
 
@@ -96,7 +96,20 @@ impl<'a> Backends<'a> {
         traffic: Traffic,
         consequence: &str,
     ) -> Option<PoolName> {
-        let found = self.resolve(shared, reference, field, traffic);
+        self.pool_at(shared, reference, field, traffic, PolicyBackendAddress::Endpoints, consequence)
+    }
+
+    /// Like [`Backends::pool`], with a choice of the address.
+    pub(super) fn pool_at(
+        &mut self,
+        shared: &mut SharedResources,
+        reference: &ServiceReference,
+        field: &str,
+        traffic: Traffic,
+        address: PolicyBackendAddress,
+        consequence: &str,
+    ) -> Option<PoolName> {
+        let found = self.resolve(shared, reference, field, traffic, address);
         found.map_err(|problem| self.unresolved.push(problem.so(consequence))).ok()
     }
 
@@ -106,6 +119,7 @@ impl<'a> Backends<'a> {
         reference: &ServiceReference,
         field: &str,
         traffic: Traffic,
+        address: PolicyBackendAddress,
     ) -> Result<PoolName, Problem> {
         let view = self.view;
         let name = service(self.route, reference)
@@ -144,7 +158,9 @@ impl<'a> Backends<'a> {
             Traffic::Grpc => protocol(&name, port, policy.is_some(), field).and(Ok(UpstreamProtocol::H2))?,
             Traffic::Tcp | Traffic::Passthrough | Traffic::Udp => UpstreamProtocol::Raw,
         };
-        let mut options = PoolOptions { protocol, udp: transport == Transport::Udp, ..PoolOptions::default() };
+        let cluster_ip = address == PolicyBackendAddress::ClusterIp;
+        let mut options =
+            PoolOptions { protocol, cluster_ip, udp: transport == Transport::Udp, ..PoolOptions::default() };
         if let Some(policy) = policy {
             let unusable = |what: String| Problem::new("BackendNotFound", field, format!("{what}; see its status"));
             let invalid = |_| unusable(format!("BackendTLSPolicy {} of Service {name} is invalid", policy.key));

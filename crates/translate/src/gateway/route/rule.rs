@@ -15,8 +15,8 @@ use super::spec::{RouteSpec, RuleSpec};
 use crate::gateway::fleet::GatewayFleet;
 use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons, shorten};
-use crate::objects::json_len;
-use crate::references::forward_settings::OwnSettings;
+use crate::objects::{PolicyBackendAddress, json_len};
+use crate::references::forward_settings::{OwnSettings, Value};
 use crate::references::policy_chain::{PolicyChain, auth_exemption};
 use crate::references::pool::usual_port;
 
@@ -92,9 +92,10 @@ impl Builder<'_, '_> {
     ) -> Result<Vec<RouteAction>, Problem> {
         let fleet = context.fleet;
         let filters = filters::read(self.backends, &mut self.shared, spec.filters, self.field, Scope::Rule(self.index));
-        let forward = self.forward(spec);
-        let Filters { changes, redirect, mirrors, cors, auth, references, has_auth, is_closed } = filters?;
-        let bound = context.bind(self.field, spec.name, &references);
+        let references = filters.as_ref().map_or(&[][..], |filters| &filters.references);
+        let bound = context.bind(self.field, spec.name, references);
+        let forward = self.forward(spec, bound.as_deref().unwrap_or_default());
+        let Filters { changes, redirect, mirrors, cors, auth, references: _, has_auth, is_closed } = filters?;
         let bound = bound.map_err(|problem| self.backends.unresolvable(problem))?;
         self.backends.route_policies.extend(bound.iter().map(|policy| policy.key.clone()));
         self.backends.logins.extend(bound.iter().filter_map(|policy| policy.compiled.login().cloned()));
@@ -167,7 +168,14 @@ impl Builder<'_, '_> {
         Ok(actions)
     }
 
-    fn forward(&mut self, spec: &RuleSpec<'_>) -> Result<ForwardAction, Problem> {
+    fn forward(&mut self, spec: &RuleSpec<'_>, policies: &[BoundPolicy<'_>]) -> Result<ForwardAction, Problem> {
+        let of_policies =
+            |setting| own_settings(spec).of_policies(setting, policies.iter().map(BoundPolicy::forwarding));
+        let address = match of_policies(Setting::BackendAddress) {
+            Some(Value::BackendAddress(address)) => *address,
+            _ => PolicyBackendAddress::Endpoints,
+        };
+
         let mut forward = ForwardAction::to(Vec::new());
         *forward.options = ForwardOptions::streaming();
         let consequence = format!("its share of the requests gets {}", self.failure);
@@ -175,12 +183,12 @@ impl Builder<'_, '_> {
             let field = format!("{}.backendRefs[{at}]", self.field);
             let weight = backend.weight.unwrap_or(1);
             let traffic = Traffic::of_requests(self.route.is_grpc());
-            forward.shares.push(
-                match self.backends.pool(&mut self.shared, &backend.reference(), &field, traffic, &consequence) {
-                    Some(name) => Share::Pool { name, weight },
-                    None => Share::Status { status: self.failure, weight },
-                },
-            );
+            let reference = backend.reference();
+            let pool = self.backends.pool_at(&mut self.shared, &reference, &field, traffic, address, &consequence);
+            forward.shares.push(match pool {
+                Some(name) => Share::Pool { name, weight },
+                None => Share::Status { status: self.failure, weight },
+            });
             let filters = filters::read(self.backends, &mut self.shared, &backend.filters, &field, Scope::Backend)?;
             forward.options.share_changes.push(filters.changes);
         }

@@ -116,6 +116,7 @@ fn own_settings(reader: &mut Reader<'_>) -> OwnSettings {
         (Setting::SendTimeout, reader.is_valid(&a::PROXY_SEND_TIMEOUT)),
         (Setting::Retry, has_retry),
         (Setting::LoadBalancing, has_balancing),
+        (Setting::BackendAddress, reader.is_valid(&a::SERVICE_UPSTREAM)),
     ];
     OwnSettings::new(reader.take(&a::PROXY_BODY_SIZE), &settings)
 }

@@ -38,8 +38,7 @@ impl Builder<'_> {
         }
         let mut action = RouteAction { action: self.action(site, route, wins), ..self.base_action(route, site.host) };
         action.shared_host = self.rules.is_some_and(|rules| rules.shares_host(&site.key.domain));
-        let policies = self.resolved.route_policies.iter().map(|(level, policy)| (*level, &policy.forwarding));
-        self.parsed.annotations.upstream.own_settings.apply(policies, &mut action);
+        self.parsed.annotations.upstream.own_settings.apply(self.resolved.forwarding(), &mut action);
         self.totals.routes += 1;
         if self.totals.routes > UNMEASURED {
             self.totals.bytes += json_len(&action);

@@ -1,7 +1,8 @@
 //! A forward action has a pool, and optionally a rewrite, a canary, a mirror and error pages.
 
 use config::{
-    BackendTls, Balancing, ErrorPages, ForwardAction, Mirror, PathRewrite, Piece, PoolName, Share, Template, text,
+    BackendTls, Balancing, ErrorPages, ForwardAction, Mirror, PathRewrite, Piece, PoolName, Setting, Share, Template,
+    text,
 };
 
 use super::Builder;
@@ -10,7 +11,9 @@ use crate::ingress::annotations::{Rewrite, RouteVariables};
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
 use crate::model::{Finding, reasons, shorten};
+use crate::objects::PolicyBackendAddress;
 use crate::references::backend::Target;
+use crate::references::forward_settings::Value;
 use crate::references::pool::{self, PoolOptions};
 
 impl<'a> Builder<'a> {
@@ -68,11 +71,11 @@ impl<'a> Builder<'a> {
     /// Returns the pool for `target`. `host` is the upstream Host header.
     pub(super) fn pool(&mut self, target: &Target, host: Option<&Template>) -> PoolName {
         let upstream = &self.parsed.annotations.upstream;
-        let mut options = PoolOptions {
-            protocol: upstream.protocol,
-            cluster_ip: upstream.service_upstream,
-            ..PoolOptions::default()
+        let cluster_ip = match upstream.own_settings.of_policies(Setting::BackendAddress, self.resolved.forwarding()) {
+            Some(Value::BackendAddress(address)) => *address == PolicyBackendAddress::ClusterIp,
+            _ => upstream.service_upstream,
         };
+        let mut options = PoolOptions { protocol: upstream.protocol, cluster_ip, ..PoolOptions::default() };
         // The owner of the Service decides how it is verified, whatever the annotations say.
         if let Some(tls) = &target.tls {
             options.require(tls, self.resolved.backend_certificate.clone());

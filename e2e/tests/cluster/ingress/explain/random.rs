@@ -182,7 +182,7 @@ fn gateway_api(rng: &mut Rng) -> Vec<Value> {
     let mut objects = vec![of_api("Gateway", "shop/g", json!({"gatewayClassName": "scalws", "listeners": listeners}))];
     let cors = json!({"allowOrigins": ["https://other.test"], "allowMethods": ["PUT"]});
     let policies = [
-        json!({"allowSourceRanges": ["192.0.2.1"]}),
+        json!({"allowSourceRanges": ["192.0.2.1"], "backendAddress": "ClusterIP"}),
         json!({"denySourceRanges": ["192.0.2.2"], "limits": {"rates": [{"requests": 1000, "burst": 1000}]}}),
         json!({"allowSourceRanges": ["192.0.2.1"], "satisfy": "Any", "basicAuth": {"secretName": "users"}}),
         json!({"rules": [{"when": [{"path": {"prefix": ["/a/b"]}}], "respond": {"statusCode": 410}}]}),
