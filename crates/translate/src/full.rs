@@ -294,15 +294,15 @@ fn prepared<'a>(cluster: &'a ClusterState, stages: &'a mut Stages, unit: Unit) -
 }
 
 fn compile_policies(cluster: &ClusterState, stages: &mut Stages) {
-    let ids = gateway_ids(cluster, |kind| kind == ObjectKind::RoutePolicy);
-    for namespace in ids.iter().map(|id| id.key().namespace.clone()).collect::<BTreeSet<_>>() {
-        let policies = prepared(cluster, stages, Unit::Policies(namespace.clone())).compile_policies(&namespace);
-        stages.route_policies.insert(namespace, policies);
-    }
     for id in gateway_ids(cluster, |kind| kind == ObjectKind::BackendTlsPolicy) {
         let Some(policy) = prepared(cluster, stages, Unit::TlsPolicy(id.clone())).resolve_policy(&id) else { continue };
         stages.gateway.index_policy(&policy, true);
         stages.gateway.policies.insert(id.key().clone(), policy);
+    }
+    let ids = gateway_ids(cluster, |kind| kind == ObjectKind::RoutePolicy);
+    for namespace in ids.iter().map(|id| id.key().namespace.clone()).collect::<BTreeSet<_>>() {
+        let policies = prepared(cluster, stages, Unit::Policies(namespace.clone())).compile_policies(&namespace);
+        stages.route_policies.insert(namespace, policies);
     }
 }
 

@@ -101,6 +101,10 @@ fn explain_shows_the_options_of_a_policy() -> Result<()> {
         ("jwt: {issuer: i, skipAudienceCheck: true, jwks: {url: 'https://id.test/'}}", "audience NOT checked"),
         ("ejectAfterErrors: 5", "ejection RoutePolicy/shop/options after 5 consecutive 5xx"),
         ("backendAddress: Endpoints", "backend address RoutePolicy/shop/options endpoints"),
+        (
+            "errorPages: {statusCodes: [503], backendRef: {name: web, port: 80}}",
+            "error pages RoutePolicy/shop/options shop/web:80",
+        ),
     ];
     let spec = options.map(|(field, _)| field).join(", ");
     let policy = "apiVersion: scalws.io/v1alpha1\nkind: RoutePolicy\nmetadata: {name: options, namespace: shop}";

@@ -54,4 +54,5 @@ pub enum Setting {
     ProxyProtocol,
     EjectAfterErrors,
     BackendAddress,
+    ErrorPages,
 }

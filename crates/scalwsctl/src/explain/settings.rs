@@ -31,7 +31,7 @@ impl Explainer<'_> {
             (Setting::IdleTimeout, "idle", timeouts.idle_ms, idle_ms),
         ] {
             // A level may have set the value that is also the default.
-            let is_set = route.sources.iter().any(|source| source.settings.contains(&setting));
+            let is_set = has_source(route, setting);
             let limit = limit.or(is_set.then_some(default_ms));
             let limit = limit.filter(|limit| *limit > 0).map(|limit| format!("{limit} ms"));
             self.setting(route, setting, Stage::Timeouts, name, limit);
@@ -39,17 +39,22 @@ impl Explainer<'_> {
         let name = format!("up to {}", forward.retries);
         self.setting(route, Setting::Retry, Stage::Retries, &name, retries(forward));
         // The step of the pool shows the algorithm too.
-        if route.sources.iter().any(|source| source.settings.contains(&Setting::LoadBalancing)) {
+        if has_source(route, Setting::LoadBalancing) {
             let algorithm = Some(balancing(&forward.options.balancing));
             self.setting(route, Setting::LoadBalancing, Stage::Settings, "load balancing", algorithm);
         }
         let errors = forward.options.eject_after_errors;
         let ejection = (errors > 0).then(|| format!("after {errors} consecutive 5xx"));
         self.setting(route, Setting::EjectAfterErrors, Stage::Settings, "ejection", ejection);
-        if route.sources.iter().any(|source| source.settings.contains(&Setting::BackendAddress)) {
+        if has_source(route, Setting::BackendAddress) {
             let has_cluster_ip = forward.shares.iter().filter_map(Share::pool).any(translate::uses_cluster_ip);
             let address = if has_cluster_ip { "cluster IP" } else { "endpoints" };
             self.setting(route, Setting::BackendAddress, Stage::Settings, "backend address", Some(address.to_owned()));
+        }
+        // The step of the error backend shows the statuses.
+        if has_source(route, Setting::ErrorPages) {
+            let backend = forward.options.error_pages.as_ref().map(|pages| self.resources.pool(&pages.pool).name);
+            self.setting(route, Setting::ErrorPages, Stage::Settings, "error pages", backend);
         }
         let compression = forward.options.compression.as_deref().and_then(compression);
         self.setting(route, Setting::Compression, Stage::Settings, "compression", compression);
@@ -92,6 +97,10 @@ impl Explainer<'_> {
             self.record(Stage::Headers, message, &[], changes.join(", "));
         }
     }
+}
+
+fn has_source(route: &RouteAction, setting: Setting) -> bool {
+    route.sources.iter().any(|source| source.settings.contains(&setting))
 }
 
 fn retries(ForwardAction { retries, options, .. }: &ForwardAction) -> Option<String> {

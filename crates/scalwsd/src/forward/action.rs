@@ -6,6 +6,7 @@ use config::{Compression, ForwardAction, ForwardOptions, PathRewrite, Replace, R
 use http::header::HOST;
 use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, Request, StatusCode};
+use router::subrequest::{Purpose, Subrequest};
 use router::{OverBudget, Reason, RequestInfo};
 
 use super::destination::{Balancer, Canary, Destination, Shares};
@@ -120,6 +121,13 @@ impl Forward {
         self.options.as_deref().unwrap_or(&DEFAULT)
     }
 
+    /// Returns the error pages for a request that these `subrequests` have led to. An authentication subrequest gets
+    /// none, because a 200 from the error backend would admit its client (CVE-2026-24513).
+    pub(super) fn error_pages(&self, subrequests: &[Subrequest]) -> Option<&ErrorPages> {
+        let pages = self.options.as_ref()?.error_pages.as_deref()?;
+        subrequests.iter().all(|subrequest| subrequest.purpose != Purpose::Authentication).then_some(pages)
+    }
+
     pub(super) fn share_changes(&self, share: Option<usize>) -> Option<&ShareChanges> {
         self.options.as_ref()?.share_changes.get(share?)
     }
@@ -217,7 +225,11 @@ impl Forward {
             .map_err(|status| SendError::new(Reason::NoBackend, status, "the route to the service has no pool"))
     }
 
-    pub(super) async fn destination(&self, info: &RequestInfo<'_>) -> Result<Destination<'_>, OverBudget> {
+    pub(super) async fn destination(
+        &self,
+        info: &RequestInfo<'_>,
+        subrequests: &[Subrequest],
+    ) -> Result<Destination<'_>, OverBudget> {
         let options = self.options();
         if let Some(canary) = &options.canary
             && canary.matches(info, &options.balancer)?
@@ -231,7 +243,7 @@ impl Forward {
             pool.targets.resolved().await;
         }
         let empty = || pool.map_or_else(|own| own == StatusCode::SERVICE_UNAVAILABLE, |p| p.targets.load().is_empty());
-        Ok(match (options.error_pages.as_ref().and_then(|pages| pages.fallback_pool()), pool, share) {
+        Ok(match (self.error_pages(subrequests).and_then(ErrorPages::fallback_pool), pool, share) {
             (Some(fallback), ..) if empty() => {
                 Destination { pool: Ok(fallback), is_fallback: true, ..Destination::at(pool) }
             }

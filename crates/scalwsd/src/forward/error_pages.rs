@@ -35,6 +35,7 @@ pub(super) struct ErrorPages {
     pool: Arc<Pool>,
     statuses: Box<[u16]>,
     only_own: bool,
+    keep_status: bool,
     when_empty: bool,
     headers: HeaderEdits,
 }
@@ -43,8 +44,8 @@ impl ErrorPages {
     pub(super) fn build(pages: &config::ErrorPages, pool: Arc<Pool>) -> Result<ErrorPages, String> {
         let headers =
             HeaderEdits::compile(&config::HeaderChanges { set: pages.headers.clone(), ..Default::default() })?;
-        let config::ErrorPages { only_own, when_empty, .. } = *pages;
-        Ok(ErrorPages { pool, statuses: pages.statuses.as_slice().into(), only_own, when_empty, headers })
+        let config::ErrorPages { only_own, keep_status, when_empty, .. } = *pages;
+        Ok(ErrorPages { pool, statuses: pages.statuses.as_slice().into(), only_own, keep_status, when_empty, headers })
     }
 
     /// Returns the pool that receives requests when the selected share has no members.
@@ -139,7 +140,10 @@ impl ErrorPages {
         match self.pool.send_head(request, deadline()).await {
             Ok(mut upstream) if !upstream.response.status().is_informational() => {
                 upstream.charge_to(charge);
-                let UpstreamResponse { response, lease, .. } = upstream;
+                let UpstreamResponse { mut response, lease, .. } = upstream;
+                if self.keep_status {
+                    *response.status_mut() = status;
+                }
                 record.reason = Some(reason);
                 record.set_status(response.status());
                 for_client(ResponseBody::upstream(response, TIMEOUT_MS, None, Box::new(InFlight { record, lease })))

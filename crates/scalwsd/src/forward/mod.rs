@@ -154,7 +154,7 @@ impl<'a> ForwardContext<'a> {
         let info = origin.request_info(head, self.path, self.captures, self.budget);
         Ok(Plan {
             deadline: self.forward.timeouts.deadline(),
-            destination: self.forward.destination(&info).await?,
+            destination: self.forward.destination(&info, origin.subrequests).await?,
             upgrade: UpgradeRequest::parse(head),
             replacements: Replacements::of(self.forward.options(), &info),
             page: None,
@@ -195,7 +195,7 @@ impl<'a> ForwardContext<'a> {
             headers
                 .insert(HOST, origin.authority.written.as_str().try_into().map_err(|_| SendError::invalid_request())?);
         }
-        match &options.error_pages {
+        match forward.error_pages(origin.subrequests) {
             Some(pages) if plan.destination.is_fallback => pages.set_fallback_headers(head, headers),
             Some(pages) => plan.page = pages.request(head, headers, self.admission),
             None => {}

@@ -18,8 +18,14 @@ async fn fixture() -> Fixture {
 fn pages(only_own: bool, when_empty: bool) -> impl Fn(&mut ForwardAction) {
     move |forward| {
         let (statuses, headers) = (vec![401, 413, 502, 503], vec![("x-namespace".into(), "t".into())]);
-        forward.options.error_pages =
-            Some(Box::new(ErrorPages { pool: pool_name("pages"), statuses, only_own, when_empty, headers }));
+        forward.options.error_pages = Some(Box::new(ErrorPages {
+            pool: pool_name("pages"),
+            statuses,
+            only_own,
+            keep_status: false,
+            when_empty,
+            headers,
+        }));
     }
 }
 
@@ -93,4 +99,18 @@ async fn a_failing_error_backend_preserves_the_original_status() {
     assert_eq!((reply.body.as_str(), reply.header("www-authenticate")), ("401 Unauthorized\n", Some("Basic")));
     fixture.members("a.example", &[]);
     assert_eq!(outcome(&fixture).await, "503");
+}
+
+#[tokio::test]
+async fn a_page_has_the_original_status_if_the_route_keeps_it() {
+    let (mut fixture, denying, dead) = (fixture().await, member(401).await, refusing());
+    for (member, keep_status, expected) in [(&denying, false, 200), (&denying, true, 401), (&dead, true, 502)] {
+        let change = |forward: &mut ForwardAction| {
+            pages(false, false)(forward);
+            forward.options.error_pages.as_mut().unwrap().keep_status = keep_status;
+        };
+        fixture.serve("a.example", &[member], change).await;
+        let reply = get(fixture.http, "a.example", "/").await;
+        assert_eq!((reply.status, reply.header("x-backend")), (expected, Some("pages")));
+    }
 }

@@ -51,8 +51,8 @@ pub use listener_settings::{
 };
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
 pub use policy_forwarding::{
-    PolicyAlgorithm, PolicyBackendAddress, PolicyCompression, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry,
-    PolicyTimeouts,
+    PolicyAlgorithm, PolicyBackendAddress, PolicyCompression, PolicyErrorBackend, PolicyErrorPages,
+    PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
 };
 pub use policy_jwt::{PolicyClaimHeader, PolicyJwks, PolicyJwt, PolicyJwtIssuer, PolicyRequiredClaim};
 pub use policy_oidc::PolicyOidc;

@@ -90,6 +90,30 @@ pub struct PolicyCompression {
     pub min_bytes: Option<u32>,
 }
 
+/// Error pages from a Service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyErrorPages {
+    /// The statuses that get a page. An empty list turns error pages off.
+    #[schemars(length(max = 32), inner(range(min = 400, max = 599)))]
+    pub status_codes: Vec<u16>,
+    /// The Service that serves the pages. Required unless statusCodes is empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PolicyErrorBackend")]
+    pub backend_ref: Option<PolicyErrorBackend>,
+}
+
+/// A Service in the namespace of the policy. It gets `GET /` with the status in the header X-Code.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PolicyErrorBackend {
+    /// The name of the Service.
+    #[schemars(length(min = 1, max = 63))]
+    pub name: String,
+    /// The port of the Service.
+    #[schemars(range(min = 1))]
+    pub port: u16,
+}
+
 /// The address of a Service that the proxy connects to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[allow(missing_docs, reason = "comments on variants make a schema that no API server takes")]

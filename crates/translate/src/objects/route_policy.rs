@@ -8,7 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::policy_forwarding::{
-    PolicyBackendAddress, PolicyCompression, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
+    PolicyBackendAddress, PolicyCompression, PolicyErrorPages, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry,
+    PolicyTimeouts,
 };
 use super::policy_jwt::PolicyJwt;
 use super::policy_oidc::PolicyOidc;
@@ -85,6 +86,11 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyCompression")]
     pub compression: Option<PolicyCompression>,
+    /// Replaces the error responses of the backend, and those for its failures, with pages of the same status. Denials
+    /// and redirects are never replaced. The most specific level wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "PolicyErrorPages")]
+    pub error_pages: Option<PolicyErrorPages>,
     /// Sends HTTP requests to the Endpoints (the default) or the ClusterIP of a Service, as service meshes need. Headless
     /// Services and those with forbidden endpoints always use their endpoints. The most specific level wins.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -3,10 +3,11 @@
 //! A field that is added here applies to Ingresses, HTTPRoutes and GRPCRoutes alike.
 
 use config::{
-    Action, BODY_BYTES_DEFAULT, Balancing, Compression, Level, ProxyProtocol, Retry, RouteAction, Setting,
-    SettingSource, Timeouts,
+    Action, BODY_BYTES_DEFAULT, Balancing, Compression, ErrorPages, Level, PoolName, ProxyProtocol, Retry, RouteAction,
+    Setting, SettingSource, Timeouts,
 };
 
+use crate::model::SharedResources;
 use crate::objects::PolicyBackendAddress;
 
 /// The value of one setting. Times are in milliseconds.
@@ -24,7 +25,36 @@ pub(crate) enum Value {
     Compression(Compression),
     /// Selects the pools, so the route reads it with [`OwnSettings::of_policies`] before it builds them.
     BackendAddress(PolicyBackendAddress),
+    /// The statuses and their backend, which is `None` if pages are off. The route reads this in the same way.
+    ErrorPages(Vec<u16>, Option<Box<ErrorBackend>>),
     ProxyProtocol(Option<ProxyProtocol>),
+}
+
+/// The pool that serves the error pages of a RoutePolicy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ErrorBackend {
+    pub(crate) pool: PoolName,
+    pub(crate) shared: SharedResources,
+}
+
+impl ErrorBackend {
+    /// Returns the error pages for a route, and adds their pool to its `shared` resources.
+    pub(crate) fn pages(
+        &self,
+        statuses: &[u16],
+        headers: Vec<(String, String)>,
+        shared: &mut SharedResources,
+    ) -> ErrorPages {
+        shared.extend(&self.shared);
+        ErrorPages {
+            pool: self.pool.clone(),
+            statuses: statuses.to_vec(),
+            only_own: false,
+            keep_status: true,
+            when_empty: false,
+            headers,
+        }
+    }
 }
 
 /// The settings of one RoutePolicy that become part of a route's action.
@@ -136,7 +166,7 @@ impl OwnSettings {
             }
             Value::EjectAfterErrors(errors) => forward.options.eject_after_errors = errors,
             Value::Compression(compression) => forward.options.compression = Some(Box::new(compression)),
-            Value::BackendAddress(_) | Value::ProxyProtocol(_) => {}
+            Value::BackendAddress(_) | Value::ErrorPages(..) | Value::ProxyProtocol(_) => {}
         }
         true
     }
@@ -154,6 +184,7 @@ impl Value {
             Value::EjectAfterErrors(_) => Setting::EjectAfterErrors,
             Value::Compression(_) => Setting::Compression,
             Value::BackendAddress(_) => Setting::BackendAddress,
+            Value::ErrorPages(..) => Setting::ErrorPages,
             Value::ProxyProtocol(_) => Setting::ProxyProtocol,
         }
     }

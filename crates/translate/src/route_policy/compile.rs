@@ -17,7 +17,7 @@ use crate::objects::{
     ObjectId, PolicyCors, PolicyExternalAuth, PolicyJwks, PolicyJwt, PolicyLimits, PolicyRequestHeaders,
     PolicyResponseHeaders, PolicySatisfy, PolicyTarget, RoutePolicySpec,
 };
-use crate::references::forward_settings::{ForwardSettings, Value};
+use crate::references::forward_settings::{ErrorBackend, ForwardSettings, Value};
 use crate::references::policy::Policy;
 use crate::references::pool::Server;
 use crate::references::route_policy::Compiled;
@@ -28,13 +28,14 @@ const TARGETS_MAX: usize = 16;
 const AUDIENCES_MAX: usize = 16;
 pub(super) const ISSUERS_MAX: usize = 8;
 
-/// The contents of the Secrets and ConfigMaps that a policy refers to.
+/// The contents of the Secrets and ConfigMaps that a policy refers to, and its error backend.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ReferencedFiles {
     pub(super) users: Option<SecretFile>,
     /// One entry for each issuer.
     pub(super) keys: Vec<Option<SecretFile>>,
     pub(super) oidc: Option<OidcFiles>,
+    pub(super) error_backend: Option<ErrorBackend>,
 }
 
 struct Compiler<'a> {
@@ -70,6 +71,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         load_balancing: _,
         eject_after_errors: _,
         compression: _,
+        error_pages: _,
         backend_address: _,
         backend_proxy_protocol: _,
     } = spec;
@@ -98,7 +100,11 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     let headers = request_headers("spec.requestHeaders", request_headers_spec, false)?;
     let auth_request_headers = request_headers("spec.authRequestHeaders", auth_request_headers, true)?;
     let policy = (id.key().namespace.to_string(), id.key().name.to_string());
-    let forwarding = ForwardSettings { policy, body_bytes: *max_body_bytes, values: forwarding::values(spec)? };
+    let forwarding = ForwardSettings {
+        policy,
+        body_bytes: *max_body_bytes,
+        values: forwarding::values(spec, files.error_backend.as_ref())?,
+    };
     let without_lists = PolicyBody { deny: Vec::new(), allow: None, rules: Vec::new(), ..common.clone() };
     let has_http_settings = without_lists != PolicyBody::default()
         || !headers.is_empty()

@@ -1,26 +1,29 @@
-//! The timeouts, retries, load balancing and compression of a RoutePolicy are validated and become settings of routes.
+//! The forwarding fields of a RoutePolicy, such as timeouts and retries, are validated and become settings of routes.
 
 use config::limits::{RETRIES_MAX, TIMEOUT_MS_MAX};
 use config::{Balancing, Compression, Piece, Retry, Template, text};
 
 use super::fields::{Parsed, cookie_name, each, field, invalid, read_header_name};
 use crate::objects::{
-    CompressionSettings, PolicyAlgorithm, PolicyCompression, PolicyLoadBalancing, PolicyRetry, PolicyTimeouts,
-    RoutePolicySpec,
+    CompressionSettings, PolicyAlgorithm, PolicyCompression, PolicyErrorPages, PolicyLoadBalancing, PolicyRetry,
+    PolicyTimeouts, RoutePolicySpec,
 };
-use crate::references::forward_settings::Value;
+use crate::references::forward_settings::{ErrorBackend, Value};
 
 /// These limits are also in the CRD schema. They are low because the values are copied into every route.
 const STATUS_CODES_MAX: usize = 16;
+const ERROR_PAGES_MAX: usize = 32;
 const TYPES_MAX: usize = 16;
 const TYPE_BYTES_MAX: usize = 64;
 
-pub(super) fn values(spec: &RoutePolicySpec) -> Parsed<Vec<Value>> {
+/// `error_backend` is the Service of `errorPages`, if it is usable.
+pub(super) fn values(spec: &RoutePolicySpec, error_backend: Option<&ErrorBackend>) -> Parsed<Vec<Value>> {
     let mut values = timeouts(&spec.timeouts)?;
     values.extend(spec.retry.as_ref().map(retry).transpose()?);
     values.extend(spec.load_balancing.as_ref().map(balancing).transpose()?.map(Value::LoadBalancing));
     values.extend(spec.eject_after_errors.map(Value::EjectAfterErrors));
     values.extend(spec.compression.as_ref().map(compression).transpose()?.map(Value::Compression));
+    values.extend(spec.error_pages.as_ref().map(|pages| error_pages(pages, error_backend)).transpose()?);
     values.extend(spec.backend_address.map(Value::BackendAddress));
     values.extend(spec.backend_proxy_protocol.map(|version| Value::ProxyProtocol(version.into())));
     Ok(values)
@@ -47,11 +50,25 @@ fn retry(PolicyRetry { attempts, status_codes, backoff_milliseconds, non_idempot
     if *attempts > RETRIES_MAX {
         return invalid("spec.retry.attempts", format!("{attempts} exceeds the maximum of {RETRIES_MAX}"));
     }
-    let statuses = each("spec.retry.statusCodes", status_codes, STATUS_CODES_MAX, |at, status| match status {
+    let statuses = each("spec.retry.statusCodes", status_codes, STATUS_CODES_MAX, error_status)?;
+    Ok(Value::Retry(*attempts, Retry::with_backoff(statuses, backoff_milliseconds.map(u64::from), *non_idempotent)))
+}
+
+fn error_status(at: &str, status: &u16) -> Parsed<u16> {
+    match status {
         400..=599 => Ok(*status),
         _ => invalid(at, format!("{status} is not a status from 400 to 599")),
-    })?;
-    Ok(Value::Retry(*attempts, Retry::with_backoff(statuses, backoff_milliseconds.map(u64::from), *non_idempotent)))
+    }
+}
+
+fn error_pages(spec: &PolicyErrorPages, backend: Option<&ErrorBackend>) -> Parsed<Value> {
+    let statuses = each("spec.errorPages.statusCodes", &spec.status_codes, ERROR_PAGES_MAX, error_status)?;
+    if statuses.is_empty() {
+        return Ok(Value::ErrorPages(statuses, None));
+    } else if spec.backend_ref.is_none() {
+        return invalid("spec.errorPages.backendRef", "not set; name the Service that serves the pages");
+    }
+    Ok(Value::ErrorPages(statuses, backend.cloned().map(Box::new)))
 }
 
 fn balancing(PolicyLoadBalancing { algorithm, header, cookie }: &PolicyLoadBalancing) -> Parsed<Balancing> {

@@ -1,4 +1,4 @@
-//! A RoutePolicy refers to Secrets, ConfigMaps and targets in its own namespace, and to the servers of its URLs.
+//! A RoutePolicy refers to Secrets, ConfigMaps, Services and targets in its own namespace, and to the servers of its URLs.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,11 @@ use super::oidc::OidcFiles;
 use crate::gateway::problem::Problem;
 use crate::ingress::annotations::policy_values;
 use crate::ingress::resolve::MISSING;
-use crate::model::{Finding, SecretFile, reasons};
+use crate::model::{Finding, SecretFile, SharedResources, reasons, shorten};
 use crate::objects::{NamespacedName, PolicyJwks, PolicyUsersFormat, RoutePolicySpec, Secret};
-use crate::references::pool::Server;
-use crate::references::{ReferenceView, files};
+use crate::references::forward_settings::ErrorBackend;
+use crate::references::pool::{self, Server};
+use crate::references::{ReferenceView, default_target, files};
 
 /// Returns the key sets of a policy, each with the path of its issuer.
 fn key_sets(spec: &RoutePolicySpec) -> impl Iterator<Item = (String, PolicyJwks)> {
@@ -29,6 +30,12 @@ pub(crate) fn secrets(namespace: &str, spec: &RoutePolicySpec) -> impl Iterator<
 pub(crate) fn config_maps(namespace: &str, spec: &RoutePolicySpec) -> impl Iterator<Item = NamespacedName> {
     let names = key_sets(spec).map(|(_, jwks)| jwks.config_map_name).filter(|name| !name.is_empty());
     names.map(move |name| NamespacedName::new(namespace, name))
+}
+
+/// Returns the Service and port that serve the error pages of a policy in `namespace`.
+pub(crate) fn error_service(namespace: &str, spec: &RoutePolicySpec) -> Option<(NamespacedName, u16)> {
+    let backend = spec.error_pages.as_ref()?.backend_ref.as_ref()?;
+    Some((NamespacedName::new(namespace, &backend.name), backend.port))
 }
 
 /// Returns the servers in the valid URLs of a policy.
@@ -63,7 +70,32 @@ impl<'a> FileReader<'a> {
         let problem = [&users].into_iter().chain(&keys).find_map(|file| file.as_ref().err());
         let problem = problem.or(oidc.as_ref().err()).cloned();
         let keys = keys.into_iter().map(|file| file.ok().flatten()).collect();
-        (ReferencedFiles { users: users.ok().flatten(), keys, oidc: oidc.ok().flatten() }, problem)
+        let error_backend = self.error_backend(spec, findings);
+        (ReferencedFiles { users: users.ok().flatten(), keys, oidc: oidc.ok().flatten(), error_backend }, problem)
+    }
+
+    /// An unusable Service gets only a warning, because routes are safe to serve without error pages.
+    fn error_backend(&self, spec: &RoutePolicySpec, findings: &mut Vec<Finding>) -> Option<ErrorBackend> {
+        let (service, port) = error_service(self.namespace, spec)?;
+        // Each fleet decides whether it allows external names, but a policy is the same in all of them.
+        let target = if self.view.backend(&service).is_some_and(|info| info.external.is_some()) {
+            Err((reasons::EXTERNAL_NAME_REFUSED, "has type ExternalName".to_owned()))
+        } else {
+            default_target(self.view, &service, Some(port), true)
+        };
+        match target {
+            Ok(target) => {
+                let mut shared = SharedResources::default();
+                let pool = pool::of_target(&mut shared, &target);
+                Some(ErrorBackend { pool, shared })
+            }
+            Err((reason, why)) => {
+                let service = service.to_string();
+                let message = format!("Service {} {why}, so it cannot serve error pages", shorten(&service));
+                findings.push(Finding::warning(reason, "spec.errorPages.backendRef", message));
+                None
+            }
+        }
     }
 
     fn secret(&self, name: &str) -> Result<(NamespacedName, &'a files::Files), String> {

@@ -39,10 +39,10 @@ pub(crate) enum Unit {
     Certificate(NamespacedName),
     /// Reads the password files and CA bundle in a Secret.
     Files(NamespacedName),
-    /// Compiles the RoutePolicies of a namespace.
-    Policies(CompactString),
     /// Resolves a BackendTLSPolicy.
     TlsPolicy(ObjectId),
+    /// Compiles the RoutePolicies of a namespace.
+    Policies(CompactString),
     /// Resolves the references of an Ingress, and registers its claims and canary routes.
     Tls(NamespacedName),
     /// Resolves the certificates of a Gateway or ListenerSet, and registers the claims of its listeners.

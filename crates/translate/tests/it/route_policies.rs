@@ -180,6 +180,8 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (with_jwt("skipAudienceCheck", json!(true)), "spec.jwt.skipAudienceCheck"),
         (json!({"ejectAfterErrors": 256}), "spec.ejectAfterErrors"),
         (json!({"backendAddress": "Service"}), "spec.backendAddress: expected `Endpoints` or `ClusterIP`"),
+        (json!({"errorPages": {"statusCodes": [302]}}), "spec.errorPages.statusCodes[0]: 302 is not"),
+        (json!({"errorPages": {"statusCodes": [503]}}), "spec.errorPages.backendRef: not set"),
         (json!({"limits": {"concurrent": 1, "fleetWide": true}}), "spec.limits.fleetWide"),
         (json!({"limits": {"concurrent": 1, "byClaim": "sub"}}), "spec.limits.byClaim"),
         (json!({"limits": {"concurrent": 1, "byHeader": "a b"}}), "spec.limits.byHeader"),
@@ -347,4 +349,29 @@ fn a_rule_is_closed_if_its_policies_would_multiply_its_size() {
         let findings = draft(&engine, ObjectKind::HttpRoute, "r").findings;
         assert_eq!(findings.iter().all(|finding| !finding.message.contains("3 KiB")), is_served, "{findings:?}");
     }
+}
+
+#[test]
+fn error_pages_follow_their_service_and_its_backend_tls_policy() {
+    let service = |name: &str| {
+        let metadata = json!({"namespace": "a", "name": name});
+        let spec = json!({"ports": [{"port": 80}]});
+        Change::Put(object(json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})))
+    };
+    let pools = |engine: &Engine| {
+        let resources = draft(engine, ObjectKind::Ingress, "i").resources;
+        Vec::from_iter(resources.iter().map(|(_, id)| id.to_string()).filter(|id| id.starts_with("pool/a/pages/")))
+    };
+    let pages = json!({"errorPages": {"statusCodes": [503], "backendRef": {"name": "pages", "port": 80}}});
+    let mut engine = engine([service("web"), policy("p", 0, pages), ingress("i", &json!({POLICY: "p"}))]);
+    assert_eq!((accepted(&engine, "p"), pools(&engine).len()), ("Accepted", 0));
+
+    engine.apply([service("pages")].into_iter().collect());
+    assert_eq!(pools(&engine), ["pool/a/pages/80/"]);
+
+    let validation = json!({"hostname": "pages.x.io", "wellKnownCACertificates": "System"});
+    let tls = json!({"targetRefs": [{"group": "", "kind": "Service", "name": "pages"}], "validation": validation});
+    engine.apply([Change::Put(object(manifest("BackendTLSPolicy", "a", "tls", 0, tls)))].into_iter().collect());
+    assert!(matches!(&pools(&engine)[..], [pool] if pool.starts_with("pool/a/pages/80/tls-")), "{:?}", pools(&engine));
+    support::assert_consistent(&engine.translation());
 }

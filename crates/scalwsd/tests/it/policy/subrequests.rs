@@ -6,6 +6,7 @@ use config::{
 use serde_json::{Value, json};
 
 use super::{Guarded, guarded_route, values};
+use crate::backend::refusing;
 use crate::client::{get, within};
 use crate::fixture::{act, forward_to, pool_name, put, set_name};
 
@@ -152,4 +153,30 @@ async fn a_chain_of_subrequests_is_served_up_to_its_maximum_depth() {
         let marks = vec!["CDN-Loop: scalws-1; for=\"192.0.2.1\""; depth];
         assert_eq!(guarded.get(&marks).await.status, status, "{depth}");
     }
+}
+
+#[tokio::test]
+async fn the_error_pages_of_a_login_route_admit_nobody_and_keep_the_redirect_to_it() {
+    let (mut tenant, mut login) = (Guarded::new().await, Guarded::new().await);
+    authenticate_at(&tenant, &login);
+    let mut policy = external_auth(&[]);
+    policy["external"]["signin"] = json!({"target": [{"text": "/login"}]});
+    tenant.set_policy(policy).await;
+    let pages = json!({"pool": pool_name("app"), "statuses": [401, 403, 502], "whenEmpty": true});
+    for (guarded, service, policies) in [(&mut tenant, "app", guarded_route().policies), (&mut login, "auth", vec![])] {
+        let mut forward = forward_to(service);
+        forward.options.error_pages = serde_json::from_value(pages.clone()).unwrap();
+        guarded.routes(vec![("/", RouteAction { policies, ..act(Action::Forward(forward)) })]).await;
+    }
+
+    assert_eq!(tenant.get(&["X-Status: 200"]).await.status, 200);
+    let reply = tenant.get(&["X-Status: 401"]).await;
+    assert_eq!((reply.status, reply.header("location")), (302, Some("/login")));
+    assert_eq!(tenant.get(&["X-Status: 403"]).await.status, 403);
+    for members in [&[refusing().as_str()][..], &[]] {
+        login.fixture.members("auth", members);
+        assert_eq!(login.get(&[]).await.status, 200, "a client gets the page");
+        assert_eq!(tenant.get(&[]).await.status, 500, "with the members {members:?}");
+    }
+    assert_eq!(tenant.backend.requests(), 1);
 }

@@ -112,7 +112,6 @@ impl Engine {
             Key::TlsPolicies(service) => {
                 // The policies of a Service are always read together with the Service.
                 let readers = self.readers.get(&Key::Backend(service.clone())).into_iter().flat_map(SmallSet::keys);
-                let readers = readers.filter(|unit| !matches!(unit, Unit::Policies(_)));
                 self.queue.extend(readers.cloned());
             }
             Key::PoliciesOf(parent) => {

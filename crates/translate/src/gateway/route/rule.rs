@@ -195,6 +195,13 @@ impl Builder<'_, '_> {
         if forward.options.share_changes.iter().all(|changes| *changes == ShareChanges::default()) {
             forward.options.share_changes.clear();
         }
+        // A gRPC client needs a gRPC status, not a page.
+        if !self.route.is_grpc()
+            && let Some(Value::ErrorPages(statuses, Some(backend))) = of_policies(Setting::ErrorPages)
+        {
+            let headers = vec![("x-namespace".to_owned(), self.route.0.metadata.namespace().to_owned())];
+            forward.options.error_pages = Some(Box::new(backend.pages(statuses, headers, &mut self.shared)));
+        }
         forward.timeouts = self.timeouts(spec)?;
         if let Some(retry) = spec.retry {
             let attempts = retry.attempts.unwrap_or(1).max(0);
@@ -285,7 +292,8 @@ fn policy_bytes(policies: &[BoundPolicy<'_>], route: &RouteAction) -> usize {
     let names: usize = resources.map(|resource| json_len(&resource.name) * if resource.has_auth { 2 } else { 1 }).sum();
     match &route.action {
         Action::Forward(forward) if !route.sources.is_empty() => {
-            names + json_len(&(&route.sources, &forward.options.compression, &forward.options.balancing))
+            let ForwardOptions { compression, balancing, error_pages, .. } = &*forward.options;
+            names + json_len(&(&route.sources, compression, balancing, error_pages))
         }
         _ => names,
     }

@@ -117,6 +117,7 @@ fn own_settings(reader: &mut Reader<'_>) -> OwnSettings {
         (Setting::Retry, has_retry),
         (Setting::LoadBalancing, has_balancing),
         (Setting::BackendAddress, reader.is_valid(&a::SERVICE_UPSTREAM)),
+        (Setting::ErrorPages, reader.is_valid(&a::CUSTOM_HTTP_ERRORS) || reader.is_valid(&a::DEFAULT_BACKEND)),
     ];
     OwnSettings::new(reader.take(&a::PROXY_BODY_SIZE), &settings)
 }

@@ -142,23 +142,35 @@ impl<'a> Builder<'a> {
 
     fn error_pages(&mut self, route: &Route, names: RouteVariables<'_>) -> Option<Box<ErrorPages>> {
         let upstream = &self.parsed.annotations.upstream;
+        let only_own = upstream.only_own_errors;
+        let of_policy = upstream.own_settings.of_policies(Setting::ErrorPages, self.resolved.forwarding());
+        if let Some(Value::ErrorPages(statuses, backend)) = of_policy {
+            let pages = backend.as_ref()?.pages(statuses, error_headers(route, names), &mut self.shared);
+            return Some(Box::new(ErrorPages { only_own, ..pages }));
+        }
         let (target, is_its_own) = self.error_backend()?;
-        let port = route.service.as_ref().map(|(_, port)| port.to_string()).unwrap_or_default();
-        let headers = [
-            ("x-namespace", names.namespace),
-            ("x-ingress-name", names.ingress),
-            ("x-service-name", names.service),
-            ("x-service-port", &port),
-        ];
-        let headers = headers.into_iter().filter(|(_, value)| text::header_value(value).is_ok());
         Some(Box::new(ErrorPages {
             pool: pool::of_target(&mut self.shared, &target),
             statuses: upstream.error_statuses.clone(),
-            only_own: upstream.only_own_errors,
+            only_own,
+            keep_status: false,
             when_empty: is_its_own,
-            headers: headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+            headers: error_headers(route, names),
         }))
     }
+}
+
+/// Returns the headers that tell an error backend about the route, as in ingress-nginx.
+fn error_headers(route: &Route, names: RouteVariables<'_>) -> Vec<(String, String)> {
+    let port = route.service.as_ref().map(|(_, port)| port.to_string()).unwrap_or_default();
+    let headers = [
+        ("x-namespace", names.namespace),
+        ("x-ingress-name", names.ingress),
+        ("x-service-name", names.service),
+        ("x-service-port", &port),
+    ];
+    let headers = headers.into_iter().filter(|(_, value)| text::header_value(value).is_ok());
+    headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 /// Defaults the affinity cookie's path to that of the route, or to `/` if that is not a valid cookie path.

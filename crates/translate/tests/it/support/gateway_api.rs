@@ -166,7 +166,11 @@ pub(crate) fn route_policy(rng: &mut Rng, namespace: &str, name: &str, created: 
             json!({"externalAuth": {"url": format!("http://{host}/")}, "authRequestHeaders": {"remove": ["cookie"]}})
         }
         5 => json!({"rules": [{"respond": {"statusCode": 403}}]}),
-        _ => json!({"requestHeaders": {"remove": ["x"]}, "maxBodyBytes": rng.index(3)}),
+        _ => {
+            let size = rng.index(3);
+            let pages = json!({"statusCodes": [503], "backendRef": {"name": format!("o{size}"), "port": 80}});
+            json!({"requestHeaders": {"remove": ["x"]}, "maxBodyBytes": size, "errorPages": pages})
+        }
     };
     manifest("RoutePolicy", namespace, name, created, spec)
 }
