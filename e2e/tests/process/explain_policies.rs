@@ -99,6 +99,7 @@ fn explain_shows_the_options_of_a_policy() -> Result<()> {
     let options = [
         ("limits: {allClients: true, concurrent: 9}", "9 concurrent, for all clients together"),
         ("jwt: {issuer: i, skipAudienceCheck: true, jwks: {url: 'https://id.test/'}}", "audience NOT checked"),
+        ("slowStartSeconds: 60", "slow start RoutePolicy/shop/options 60 s"),
         ("ejectAfterErrors: 5", "ejection RoutePolicy/shop/options after 5 consecutive 5xx"),
         ("backendAddress: Endpoints", "backend address RoutePolicy/shop/options endpoints"),
         (

@@ -41,6 +41,9 @@ pub struct ForwardOptions {
     /// The load balancing algorithm.
     #[serde(default, skip_serializing_if = "is_default")]
     pub balancing: Balancing,
+    /// The time over which the share of a new member grows to a full one. 0, the default, gives it at once.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub slow_start_seconds: u16,
     /// Ejects a member after this many consecutive 5xx responses. 0, the default, never does.
     #[serde(default, skip_serializing_if = "is_default")]
     pub eject_after_errors: u8,

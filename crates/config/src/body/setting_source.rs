@@ -55,4 +55,5 @@ pub enum Setting {
     EjectAfterErrors,
     BackendAddress,
     ErrorPages,
+    SlowStart,
 }

@@ -43,6 +43,9 @@ impl Explainer<'_> {
             let algorithm = Some(balancing(&forward.options.balancing));
             self.setting(route, Setting::LoadBalancing, Stage::Settings, "load balancing", algorithm);
         }
+        let seconds = forward.options.slow_start_seconds;
+        let slow_start = (seconds > 0).then(|| format!("{seconds} s"));
+        self.setting(route, Setting::SlowStart, Stage::Settings, "slow start", slow_start);
         let errors = forward.options.eject_after_errors;
         let ejection = (errors > 0).then(|| format!("after {errors} consecutive 5xx"));
         self.setting(route, Setting::EjectAfterErrors, Stage::Settings, "ejection", ejection);

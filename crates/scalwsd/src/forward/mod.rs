@@ -303,6 +303,7 @@ impl<'a> ForwardContext<'a> {
             deadline,
             retry,
             retries,
+            slow_start_seconds: options.slow_start_seconds,
             eject_after_errors: options.eject_after_errors,
             head_bytes,
             keep_alive_ms,

@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Pool;
 use super::health::Admission;
-use super::member::{Load, Member};
+use super::member::{FULL_WEIGHT, Load, Member};
 use super::member_sets::{Group, MemberList};
 use crate::clock;
 
 /// How many unusable members of a node or zone are skipped before the next wider group is used.
 const LOCAL_SKIPS_MAX: usize = 16;
+/// How many members in slow start may pass on one request. This bounds the work if all of them are new.
+const SLOW_START_SKIPS_MAX: usize = 16;
 
 /// The load balancing strategy for one request.
 #[derive(Clone, Copy, Debug)]
@@ -28,14 +30,15 @@ pub enum Strategy<'a> {
 
 impl Pool {
     /// Selects a member. Members that were tried, are backing off or are ejected are used only if there is no other.
-    pub(super) fn choose(&self, strategy: Strategy<'_>, tried: &[SocketAddr]) -> Option<Load> {
-        let selection = Selection { strategy, tried, now_ms: clock::now_ms() };
+    pub(super) fn choose(&self, strategy: Strategy<'_>, slow_start_seconds: u16, tried: &[SocketAddr]) -> Option<Load> {
+        let selection = Selection { strategy, slow_start_seconds, tried, now_ms: clock::now_ms() };
         selection.choose(&self.targets.load()).map(Member::start_request)
     }
 }
 
 struct Selection<'a> {
     strategy: Strategy<'a>,
+    slow_start_seconds: u16,
     tried: &'a [SocketAddr],
     now_ms: u64,
 }
@@ -66,6 +69,16 @@ impl Selection<'_> {
 
     fn is_reachable(&self, member: &Member) -> bool {
         self.is_untried(member) && !member.is_backing_off(self.now_ms)
+    }
+
+    fn weight(&self, member: &Member) -> u32 {
+        member.weight(self.slow_start_seconds, self.now_ms)
+    }
+
+    /// A member in slow start takes only some of its turns.
+    fn takes_turn(&self, member: &Member) -> bool {
+        let weight = self.weight(member);
+        weight == FULL_WEIGHT || rand::random_ratio(weight, FULL_WEIGHT)
     }
 
     /// The caller must use the member if the result is [`Admission::Probe`].
@@ -105,18 +118,29 @@ impl Selection<'_> {
             _ => &group.turn,
         };
         // A skipped member advances the counter; otherwise its successor would get a double share.
-        let (index, member, admission) = (0..members.len().min(skips)).find_map(|_| {
-            let index = turn.fetch_add(1, Ordering::Relaxed) % members.len();
-            let member = members.get(index)?;
-            let admission = self.admit(member);
-            (admission != Admission::Ejected).then_some((index, member, admission))
-        })?;
+        let next_turn = || {
+            (0..members.len().min(skips)).find_map(|_| {
+                let index = turn.fetch_add(1, Ordering::Relaxed) % members.len();
+                let member = members.get(index)?;
+                let admission = self.admit(member);
+                (admission != Admission::Ejected).then_some((index, member, admission))
+            })
+        };
+        let (mut index, mut member, mut admission) = next_turn()?;
+        for _ in 0..SLOW_START_SKIPS_MAX {
+            if admission == Admission::Probe || self.takes_turn(member) {
+                break;
+            }
+            (index, member, admission) = next_turn()?;
+        }
         if admission == Admission::Probe || matches!(self.strategy, Strategy::RoundRobin(_)) || member.load() == 0 {
             return Some(member);
         }
         // A member that fails fast always has the lowest load, so it gets only its own turns.
         let others =
             two_others(members, index).filter(|other| self.is_reachable(other) && !other.health().is_failing());
+        // A member in slow start has a low load too, so it takes no turns from older ones.
+        let others = others.filter(|other| self.weight(other) >= self.weight(member));
         // The first of equal loads wins.
         std::iter::once(member).chain(others).min_by_key(|member| member.load())
     }
@@ -159,7 +183,8 @@ mod tests {
     /// Returns how many of the requests each member gets, if each ends before the next.
     fn shares(members: &MemberList, strategy: Strategy<'_>, tried: &[usize], requests: usize) -> Vec<usize> {
         let tried: Vec<_> = tried.iter().copied().map(address).collect();
-        let (selection, mut counts) = (Selection { strategy, tried: &tried, now_ms: 0 }, vec![0; members.len()]);
+        let (selection, mut counts) =
+            (Selection { strategy, slow_start_seconds: 0, tried: &tried, now_ms: 0 }, vec![0; members.len()]);
         (0..requests).for_each(|_| counts[usize::from(selection.choose(members).unwrap().address.port())] += 1);
         counts
     }
@@ -187,7 +212,9 @@ mod tests {
             assert_eq!(shares(&members, Strategy::LeastLoaded, &[], 3 * count), vec![3; count]);
         }
         assert!(
-            Selection { strategy: Strategy::LeastLoaded, tried: &[], now_ms: 0 }.choose(&members(0, &[])).is_none()
+            Selection { strategy: Strategy::LeastLoaded, slow_start_seconds: 0, tried: &[], now_ms: 0 }
+                .choose(&members(0, &[]))
+                .is_none()
         );
     }
 
@@ -258,7 +285,7 @@ mod tests {
         assert_eq!(shares(&members, key, &[], 10), [10, 0, 0]);
         time_out(&members[0]);
         assert!(matches!(shares(&members, key, &[], 10)[..], [0, 10, 0] | [0, 0, 10]));
-        let later = Selection { strategy: key, tried: &[], now_ms: 30_000 };
+        let later = Selection { strategy: key, slow_start_seconds: 0, tried: &[], now_ms: 30_000 };
         assert_eq!([(); 2].map(|()| later.choose(&members).unwrap().address == address(0)), [true, false]);
         members[0].health().record_response(false);
         assert_eq!(shares(&members, key, &[], 10), [10, 0, 0]);
@@ -278,5 +305,35 @@ mod tests {
             assert_eq!(shares(&members, strategy, &[], 12), [0, 0, 0, 6, 6]);
         }
         assert_eq!(shares(&members(2, &[&[], &[9]]), Strategy::LeastLoaded, &[], 12), [6, 6]);
+    }
+
+    /// Returns how many of 10,000 requests the last member gets, `now_ms` into a slow start of 100 s. The others are busy.
+    fn share_of_last(members: &[Arc<Member>], strategy: Strategy<'_>, now_ms: u64) -> usize {
+        let (last, others) = members.split_last().unwrap();
+        let _loads: Vec<_> = others.iter().map(Member::start_request).collect();
+        let group = Group { members: members.into(), turn: AtomicUsize::new(0) };
+        let selection = Selection { strategy, slow_start_seconds: 100, tried: &[], now_ms };
+        (0..10_000).filter(|_| Arc::ptr_eq(selection.in_group(&group, true, usize::MAX).unwrap(), last)).count()
+    }
+
+    #[test]
+    fn the_share_of_a_new_member_grows_with_its_age_even_if_it_has_the_lowest_load() {
+        let members = [Member::new(address(0)), Member::added(address(1), 0)].map(Arc::new);
+        let counter = AtomicUsize::new(0);
+        for strategy in [Strategy::LeastLoaded, Strategy::RoundRobin(&counter)] {
+            // The weights are 10 and 55 against 100. The tolerance is about ten standard deviations.
+            for (now_ms, expected) in [(0, 909), (50_000, 3_548)] {
+                let share = share_of_last(&members, strategy, now_ms);
+                assert!(share.abs_diff(expected) < 300, "{share} after {now_ms} ms with {strategy:?}");
+            }
+        }
+        assert_eq!(share_of_last(&members, Strategy::RoundRobin(&counter), 100_000), 5_000);
+    }
+
+    #[test]
+    fn members_of_the_same_age_are_balanced_as_without_slow_start() {
+        let members = [0, 1].map(|number| Arc::new(Member::added(address(number), 0)));
+        assert!(share_of_last(&members, Strategy::RoundRobin(&AtomicUsize::new(0)), 0).abs_diff(5_000) < 500);
+        assert_eq!(share_of_last(&members, Strategy::LeastLoaded, 0), 10_000);
     }
 }

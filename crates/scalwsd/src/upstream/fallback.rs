@@ -53,12 +53,13 @@ impl Pool {
     }
 
     /// Selects a member or the cluster IP for an attempt.
-    pub(super) fn select(&self, strategy: Strategy<'_>, tried: &[SocketAddr]) -> Option<Load> {
-        let Some((cluster_ip, staleness)) = self.active_fallback() else { return self.choose(strategy, tried) };
+    pub(super) fn select(&self, strategy: Strategy<'_>, slow_start_seconds: u16, tried: &[SocketAddr]) -> Option<Load> {
+        let choose = || self.choose(strategy, slow_start_seconds, tried);
+        let Some((cluster_ip, staleness)) = self.active_fallback() else { return choose() };
         let is_usable = |member: &Member| {
             !tried.contains(&member.address) && !member.is_backing_off(clock::now_ms()) && !member.is_ejected()
         };
-        let member = if staleness == Staleness::Recent { self.choose(strategy, tried) } else { None };
+        let member = if staleness == Staleness::Recent { choose() } else { None };
         // A failing member is a last resort if the cluster IP fails too, but one that was tried is not.
         let is_last_resort = |member: &Member| !tried.contains(&member.address) && !is_usable(&cluster_ip);
         let member = member.filter(|load| is_usable(load.member()) || is_last_resort(load.member()));

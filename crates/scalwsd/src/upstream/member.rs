@@ -18,12 +18,18 @@ use crate::protocol::socket;
 
 /// The initial and maximum time that a member is skipped after a connection failure.
 const BACKOFF_MS: (u64, u64) = (500, 10_000);
+/// The weight of a member after its slow start.
+pub(super) const FULL_WEIGHT: u32 = 100;
+/// The weight at which slow start begins. A member needs some requests to warm up.
+const INITIAL_WEIGHT: u32 = 10;
 
 /// An upstream endpoint.
 #[derive(Debug)]
 pub struct Member {
     /// The endpoint's address.
     pub address: SocketAddr,
+    /// When it joined a member set that this proxy already had. The age of any other member is unknown.
+    added_ms: Option<u64>,
     load: AtomicUsize,
     failures: AtomicU32,
     usable_from_ms: AtomicU64,
@@ -102,12 +108,29 @@ impl Member {
     pub fn new(address: SocketAddr) -> Member {
         Member {
             address,
+            added_ms: None,
             load: AtomicUsize::new(0),
             failures: AtomicU32::new(0),
             usable_from_ms: AtomicU64::new(0),
             health: Mutex::new(Health::new()),
             connections: OnceLock::new(),
         }
+    }
+
+    /// Creates a member whose slow start begins at `now_ms`.
+    pub(super) fn added(address: SocketAddr, now_ms: u64) -> Member {
+        Member { added_ms: Some(now_ms), ..Member::new(address) }
+    }
+
+    /// Returns a weight that grows linearly to [`FULL_WEIGHT`] during the slow start.
+    pub(super) fn weight(&self, slow_start_seconds: u16, now_ms: u64) -> u32 {
+        let Some(added_ms) = self.added_ms else { return FULL_WEIGHT };
+        let age_ms = now_ms.saturating_sub(added_ms);
+        let window_ms = u64::from(slow_start_seconds) * 1000;
+        if age_ms >= window_ms {
+            return FULL_WEIGHT;
+        }
+        INITIAL_WEIGHT + (u64::from(FULL_WEIGHT - INITIAL_WEIGHT) * age_ms / window_ms) as u32
     }
 
     /// Returns the number of requests in flight.

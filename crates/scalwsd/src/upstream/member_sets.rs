@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use super::member::Member;
 use super::restriction::KnownAddresses;
 use super::retry_budget::RetryBudget;
 use super::ring::Ring;
+use crate::clock;
 
 /// The current members of a pool. Updates take effect immediately.
 #[derive(Debug, Default)]
@@ -27,6 +28,8 @@ pub struct Targets {
     lookup: Option<Box<Lookup>>,
     /// The number of loaded pools that use these targets as their member set.
     pools: AtomicUsize,
+    /// Whether the member set has arrived. Only the members that join after that get a slow start.
+    is_stored: AtomicBool,
     /// Locked while a member is compared with the others, so that concurrent ejections cannot exceed the limit.
     pub(super) next_comparison_ms: Mutex<u64>,
     pub(super) retry_budget: RetryBudget,
@@ -143,8 +146,10 @@ impl Targets {
                 member.signal_removal();
             }
         }
+        let now_ms = clock::now_ms();
         let members = addresses.into_iter().map(|address| match old.binary_search_by_key(&address, |m| m.address) {
             Ok(at) => Arc::clone(&old[at]),
+            Err(_) if self.is_stored.load(Ordering::Relaxed) => Arc::new(Member::added(address, now_ms)),
             Err(_) => Arc::new(Member::new(address)),
         });
         let all = Group::new(members.collect());
@@ -286,6 +291,7 @@ impl Members {
         let Some(set) = inner.sets.get_mut(name) else { return false };
         self.known.replace(&name.into(), &set.targets.addresses(), &[]);
         let there = set.stored.take().is_some();
+        set.targets.is_stored.store(false, Ordering::Relaxed);
         if set.targets.pools.load(Ordering::Relaxed) == 0 {
             inner.sets.remove(name);
         }
@@ -364,7 +370,9 @@ impl Inner {
         let set = self.sets.entry(Arc::clone(&name)).or_default();
         set.stored = Some(stored.members.join(" ").into());
         known.replace(&name, &set.targets.addresses(), &addresses);
+        let targets = Arc::clone(&set.targets);
         self.publish(&name, addresses);
+        targets.is_stored.store(true, Ordering::Relaxed);
         self.tree.insert(name, stored.digest);
         Ok(stored.digest)
     }
@@ -450,5 +458,22 @@ mod tests {
         members.put(SET, texts(&["10.0.0.9:80"])).unwrap();
         assert_eq!(addresses(&targets), ["10.0.0.9:80"]);
         assert!(!members.remove("unknown"));
+    }
+
+    #[test]
+    fn only_a_member_that_joins_a_stored_set_gets_a_slow_start() {
+        let members = Members::default();
+        let targets = members.targets(SET);
+        let put = |count: usize| {
+            members.put(SET, texts(&["10.0.0.1:80", "10.0.0.2:80"][..count])).unwrap();
+            Vec::from_iter(targets.load().iter().map(|member| member.weight(60, 0)))
+        };
+        assert_eq!(put(1), [100], "a new proxy");
+        assert_eq!(put(2), [100, 10]);
+        assert_eq!(put(2), [100, 10], "the same set again");
+        put(0);
+        assert_eq!(put(1), [10], "scaled from zero");
+        members.remove(SET);
+        assert_eq!(put(2), [100, 100], "a Service that is routed to again");
     }
 }

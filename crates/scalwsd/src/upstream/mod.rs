@@ -199,6 +199,7 @@ impl Pool {
             deadline: Some(deadline),
             retry: &Retry::default(),
             retries: DEFAULT_RETRIES,
+            slow_start_seconds: 0,
             eject_after_errors: 0,
             head_bytes: None,
             keep_alive_ms: DEFAULT_IDLE_MS,

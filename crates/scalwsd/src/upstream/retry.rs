@@ -56,6 +56,8 @@ pub struct Attempts<'a> {
     pub retry: &'a Retry,
     /// The maximum number of retries.
     pub retries: u8,
+    /// The time until a new member gets a full share, or 0 for at once.
+    pub slow_start_seconds: u16,
     /// The consecutive 5xx responses after which a member is ejected, or 0 for never.
     pub eject_after_errors: u8,
     /// Raises the size limit of the response head.
@@ -288,7 +290,7 @@ impl Attempts<'_> {
         if let Some((load, sender)) = self.client.and_then(|client| client.take_pinned(self.pool, key)) {
             return Some((load, ConnectionChoice::Pinned(Box::new(sender))));
         }
-        let load = self.pool.select(self.strategy, tried)?;
+        let load = self.pool.select(self.strategy, self.slow_start_seconds, tried)?;
         Some((load, if fresh { ConnectionChoice::New } else { ConnectionChoice::IdleOrNew }))
     }
 

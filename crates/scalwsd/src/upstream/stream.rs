@@ -30,7 +30,7 @@ impl Pool {
     ) -> Result<(Connection, Load), SendError> {
         let mut tried = Vec::new();
         loop {
-            let mut load = self.select(Strategy::LeastConnections, &tried).ok_or_else(SendError::no_member)?;
+            let mut load = self.select(Strategy::LeastConnections, 0, &tried).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             observer.on_attempt(address);
             let connected = if is_own_listener(address) {
@@ -60,7 +60,7 @@ impl Pool {
     pub(crate) fn datagram_member(&self) -> Option<Load> {
         match self.active_fallback() {
             Some((cluster_ip, _)) => Some(cluster_ip.start_request()),
-            None => self.choose(Strategy::LeastConnections, &[]),
+            None => self.choose(Strategy::LeastConnections, 0, &[]),
         }
     }
 

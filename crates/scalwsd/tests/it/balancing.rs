@@ -199,3 +199,34 @@ async fn a_session_stays_at_or_away_from_a_canary_that_has_members() {
     let legacy = canary_fixture(CanaryHeader::AlwaysOrNever, 500, true).await;
     assert_eq!(visit(&legacy, &away).await.0, "b", "affinity was to be ignored");
 }
+
+#[tokio::test]
+async fn slow_start_spares_an_added_member_across_a_reload_but_not_on_a_new_proxy() {
+    let (a, b) = two().await;
+    let serve = async |fixture: &mut Fixture, members: &[&str], slow_start_seconds| {
+        let change = |forward: &mut config::ForwardAction| {
+            forward.options.balancing = Balancing::RoundRobin;
+            forward.options.slow_start_seconds = slow_start_seconds;
+        };
+        fixture.serve("a.example", members, change).await;
+    };
+    let share_of_b = async |fixture: &Fixture| {
+        let mut count = 0;
+        for _ in 0..200 {
+            count += usize::from(visit(fixture, "").await.0 == "b");
+        }
+        count
+    };
+    let mut fixture = Fixture::new().await;
+    serve(&mut fixture, &[&a], 3_600).await;
+    fixture.members("a.example", &[&a, &b]);
+    serve(&mut fixture, &[&a, &b], 3_000).await;
+    let share = share_of_b(&fixture).await;
+    assert!((1..60).contains(&share), "{share} of 200 instead of about 18");
+    serve(&mut fixture, &[&a, &b], 0).await;
+    assert_eq!(share_of_b(&fixture).await, 100, "without slow start");
+
+    let mut new_proxy = Fixture::new().await;
+    serve(&mut new_proxy, &[&a, &b], 3_600).await;
+    assert_eq!(share_of_b(&new_proxy).await, 100, "on a new proxy");
+}

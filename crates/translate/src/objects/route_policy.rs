@@ -77,6 +77,11 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyLoadBalancing")]
     pub load_balancing: Option<PolicyLoadBalancing>,
+    /// The time over which the share of a new endpoint grows from a tenth to a full one. Hashing and session affinity
+    /// ignore it. 0 turns it off. The most specific level wins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u16", range(max = 3600))]
+    pub slow_start_seconds: Option<u16>,
     /// Ejects an endpoint after this many consecutive 5xx responses, which clients may be able to provoke. At most a third
     /// of the endpoints are ejected. 0 turns this off. The most specific level wins.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -21,6 +21,8 @@ pub(crate) enum Value {
     /// The number of retries, and their conditions.
     Retry(u8, Retry),
     LoadBalancing(Balancing),
+    /// In seconds.
+    SlowStart(u16),
     EjectAfterErrors(u8),
     Compression(Compression),
     /// Selects the pools, so the route reads it with [`OwnSettings::of_policies`] before it builds them.
@@ -164,6 +166,7 @@ impl OwnSettings {
                 }
                 forward.options.balancing = balancing;
             }
+            Value::SlowStart(seconds) => forward.options.slow_start_seconds = seconds,
             Value::EjectAfterErrors(errors) => forward.options.eject_after_errors = errors,
             Value::Compression(compression) => forward.options.compression = Some(Box::new(compression)),
             Value::BackendAddress(_) | Value::ErrorPages(..) | Value::ProxyProtocol(_) => {}
@@ -181,6 +184,7 @@ impl Value {
             Value::BackendRequestTimeout(_) => Setting::BackendRequestTimeout,
             Value::Retry(..) => Setting::Retry,
             Value::LoadBalancing(_) => Setting::LoadBalancing,
+            Value::SlowStart(_) => Setting::SlowStart,
             Value::EjectAfterErrors(_) => Setting::EjectAfterErrors,
             Value::Compression(_) => Setting::Compression,
             Value::BackendAddress(_) => Setting::BackendAddress,

@@ -69,6 +69,7 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         timeouts: _,
         retry: _,
         load_balancing: _,
+        slow_start_seconds: _,
         eject_after_errors: _,
         compression: _,
         error_pages: _,

@@ -21,6 +21,7 @@ pub(super) fn values(spec: &RoutePolicySpec, error_backend: Option<&ErrorBackend
     let mut values = timeouts(&spec.timeouts)?;
     values.extend(spec.retry.as_ref().map(retry).transpose()?);
     values.extend(spec.load_balancing.as_ref().map(balancing).transpose()?.map(Value::LoadBalancing));
+    values.extend(spec.slow_start_seconds.map(slow_start).transpose()?);
     values.extend(spec.eject_after_errors.map(Value::EjectAfterErrors));
     values.extend(spec.compression.as_ref().map(compression).transpose()?.map(Value::Compression));
     values.extend(spec.error_pages.as_ref().map(|pages| error_pages(pages, error_backend)).transpose()?);
@@ -85,6 +86,13 @@ fn balancing(PolicyLoadBalancing { algorithm, header, cookie }: &PolicyLoadBalan
         _ => return invalid("spec.loadBalancing", "set at most one of header and cookie, and only for ConsistentHash"),
     };
     Ok(Balancing::Hash(Template(vec![key])))
+}
+
+fn slow_start(seconds: u16) -> Parsed<Value> {
+    if seconds > 3600 {
+        return invalid("spec.slowStartSeconds", format!("{seconds} exceeds the maximum of 3600"));
+    }
+    Ok(Value::SlowStart(seconds))
 }
 
 fn compression(PolicyCompression { encodings, types, min_bytes }: &PolicyCompression) -> Parsed<Compression> {

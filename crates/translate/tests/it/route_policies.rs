@@ -182,6 +182,7 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (json!({"backendAddress": "Service"}), "spec.backendAddress: expected `Endpoints` or `ClusterIP`"),
         (json!({"errorPages": {"statusCodes": [302]}}), "spec.errorPages.statusCodes[0]: 302 is not"),
         (json!({"errorPages": {"statusCodes": [503]}}), "spec.errorPages.backendRef: not set"),
+        (json!({"slowStartSeconds": 3601}), "spec.slowStartSeconds: 3601 exceeds"),
         (json!({"limits": {"concurrent": 1, "fleetWide": true}}), "spec.limits.fleetWide"),
         (json!({"limits": {"concurrent": 1, "byClaim": "sub"}}), "spec.limits.byClaim"),
         (json!({"limits": {"concurrent": 1, "byHeader": "a b"}}), "spec.limits.byHeader"),

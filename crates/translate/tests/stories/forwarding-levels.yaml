@@ -82,6 +82,18 @@ stories:
       - Ingress/a/z Note PolicyRequired ... a/all
       - Ingress/a/z Note PolicyRequired ... a/last
 
+  slow start applies to Ingresses and routes:
+    gatewayApi:
+      Gateway/a/g: *gateway
+      HTTPRoute/a/r: {parentRefs: [{name: g}], rules: [{backendRefs: *web, sessionPersistence: {sessionName: s}}]}
+      RoutePolicy/a/p: {slowStartSeconds: 60, targetRefs: [*g]}
+    ingresses:
+    - {name: a/i, annotations: {scalws.io/policy: p, load-balance: round_robin}, rules: [i.x.io / Prefix web:80]}
+    expect:
+      actions:
+        h.x.io:80 prefix /: {action: {forward: {options: {slowStartSeconds: 60}}}}
+        i.x.io prefix /: {action: {forward: {options: {slowStartSeconds: 60, balancing: roundRobin}}}}
+
   a route without such a policy records no sources:
     gatewayApi:
       Gateway/a/g: *gateway
