@@ -8,7 +8,7 @@ use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::inventory::Inventory;
 use super::nginx::{AmbiguousTarget, NAMES, Nginx};
-use super::{placeholders, settings};
+use super::{metric_users, placeholders, settings};
 use crate::cli::{MigrateArguments, TargetArguments};
 use crate::client::ClientError;
 use crate::client::cluster::{Cluster, list, text};
@@ -44,6 +44,9 @@ async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
     fetch.list_if_allowed("/apis/scalws.io/v1alpha1/routepolicies?").await?;
     fetch.list_if_allowed("/apis/gateway.networking.k8s.io/v1beta1/referencegrants?").await?;
     fetch.list_if_allowed("/apis/discovery.k8s.io/v1/endpointslices?").await?;
+    for kind in metric_users::KINDS {
+        fetch.list_if_allowed(&format!("{}?", kind.path)).await?;
+    }
 
     let nginx = Nginx::find(&fetch.inventory, arguments)?;
     let config_map = |name: NamespacedName| ObjectId::new(ObjectKind::ConfigMap, name);

@@ -11,6 +11,7 @@ use translate::objects::WorkloadKind;
 use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::helm::{self, Release};
+use super::metric_users::MetricUser;
 use crate::client::cluster::text;
 
 const KINDS: [ObjectKind; 8] = [
@@ -34,6 +35,8 @@ pub(super) struct Inventory {
     pub(super) unread: Vec<String>,
     /// Helm releases whose output is not in the input, except those of ingress-nginx.
     pub(super) releases: Vec<Release>,
+    /// The objects that query the metrics of ingress-nginx.
+    pub(super) metric_users: Vec<MetricUser>,
 }
 
 impl Inventory {
@@ -123,6 +126,8 @@ impl Inventory {
             self.workloads.insert(id, object);
         } else if let Some(id) = id(&object) {
             self.objects.insert(id, object);
+        } else {
+            self.metric_users.extend(MetricUser::of(&object));
         }
     }
 

@@ -20,6 +20,7 @@ mod helm;
 mod ingress;
 mod inventory;
 mod keys;
+mod metric_users;
 mod nginx;
 mod placeholders;
 mod plan;
@@ -93,6 +94,11 @@ fn convert(inventory: &Inventory, nginx: &Nginx, arguments: &MigrateArguments, o
     let namespace = arguments.fleet_namespace.as_deref().unwrap_or(RELEASE_NAMESPACE);
     let (values, settings) = settings::convert(inventory, nginx, namespace);
     let mut plan = Plan { values, settings, accepted: arguments.accept.clone(), ..Plan::default() };
+    for user in &inventory.metric_users {
+        if user.namespace.is_empty() || arguments.namespace.as_ref().is_none_or(|only| *only == user.namespace) {
+            plan.settings.push(user.remark.clone());
+        }
+    }
     service::convert(inventory, nginx, &mut plan);
     snippet::convert_config_map(inventory, nginx, &arguments.omit, &mut plan);
     snippet::convert_ingresses(inventory, nginx, &arguments.omit, &mut plan);

@@ -443,3 +443,30 @@ fn the_guide_matches_the_example_output() {
     let quoted = GUIDE.split("```").find(|block| block.starts_with("text\n")).unwrap();
     assert!(quoted.lines().count() > 5 && quoted.lines().skip(1).all(|line| shown.contains(line)), "{shown}");
 }
+
+#[test]
+fn objects_that_query_the_metrics_of_ingress_nginx_need_a_decision() {
+    let query = json!({"any": [{"query": "sum(rate(nginx_ingress_controller_requests[1m]))"}]});
+    let canary = |provider: &str, metric: Value| json!({"provider": provider, "ingressRef": {"name": "one"}, "analysis": {"metrics": [metric]}});
+    let builtin = json!({"name": "request-success-rate"});
+    for (kind, spec, is_reported) in [
+        ("AnalysisTemplate", query.clone(), true),
+        ("MetricTemplate", query.clone(), true),
+        ("ScaledObject", query.clone(), true),
+        ("PrometheusRule", query, true),
+        ("PrometheusRule", json!({"expr": "scalwsd_route_requests_total"}), false),
+        ("Canary", canary("nginx", builtin.clone()), true),
+        ("Canary", canary("", builtin.clone()), true),
+        ("Canary", canary("skipper", builtin), false),
+        ("Canary", canary("nginx", json!({"name": "request-duration", "templateRef": {"name": "own"}})), false),
+    ] {
+        let user = json!({"kind": kind, "metadata": {"namespace": "b", "name": "x"}, "spec": spec});
+        let inventory = inventory(&[one(&[]), user]);
+        let report = assess(&inventory, None);
+        assert_eq!(reported(&report, "nginx-metrics"), is_reported.then_some(NeedsDecision), "{kind} {spec}");
+        assert_eq!(text(&report, false).contains(&format!("{kind}/b/x")), is_reported, "{kind} {spec}");
+
+        let of_a = MigrateArguments { namespace: Some("a".to_owned()), ..MigrateArguments::default() };
+        assert_eq!(reported(&assess_with(&inventory, &of_a, None, false), "nginx-metrics"), None);
+    }
+}
