@@ -84,20 +84,25 @@ impl Protections {
             let (_, Some(Body::Policy(policy))) = read(lookup, &id)? else { return None };
             denied.extend_from_slice(&policy.deny);
             if exemptions.iter().any(|(exempt, _)| exempt == name) {
-                protections.add(&policy.without_authentication());
+                protections.add(name, &policy.without_authentication());
             } else {
-                protections.add(&policy);
+                protections.add(name, &policy);
             }
         }
         protections.denied = AddressRanges::new(&denied);
         Some(protections)
     }
 
-    fn add(&mut self, policy: &PolicyBody) {
+    fn add(&mut self, name: &PolicyName, policy: &PolicyBody) {
+        let ext_authz = policy.external.as_ref().and_then(|external| external.ext_authz.as_ref());
         self.checks.extend(policy.authentication().map(|method| match method {
             Authentication::Basic(_) => "basic authentication",
             Authentication::Jwt(_) => "JWT authentication",
             Authentication::Oidc(_) => "an OIDC login",
+            // It may be a firewall, which must not hide the loss of a login.
+            Authentication::External(_) if ext_authz.is_some() && name.variant == PolicyName::ROUTE_POLICY => {
+                "the authorization service of a RoutePolicy"
+            }
             Authentication::External(_) => "external authentication",
         }));
 
@@ -108,6 +113,8 @@ impl Protections {
             ("required claims", policy.jwt.as_ref().is_some_and(|jwt| !jwt.required_claims.is_empty())),
             ("required claims of the login", policy.oidc.as_ref().is_some_and(|it| !it.required_claims.is_empty())),
             ("all of several checks (satisfy: all)", has_several && policy.satisfy == Satisfy::All),
+            ("inspection of request bodies", ext_authz.is_some_and(|it| it.body_bytes > 0)),
+            ("inspection of whole request bodies", ext_authz.is_some_and(|it| it.body_bytes > 0 && !it.partial_body)),
             ("a rate or connection limit", policy.limits.is_some()),
             ("rules that deny or redirect requests", !policy.rules.is_empty()),
         ];
@@ -246,9 +253,34 @@ fn target(action: &Action) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+
+    fn policy_name() -> PolicyName {
+        PolicyName { namespace: "t".into(), name: "p".into(), variant: PolicyName::ROUTE_POLICY.into() }
+    }
+
+    /// Returns the protections of RoutePolicies with these `extAuthz` settings.
+    fn protections(services: &[&Value]) -> Protections {
+        let mut protections = Protections::default();
+        for settings in services {
+            let policy = json!({"external": {"target": [], "extAuthz": settings}});
+            protections.add(&policy_name(), &serde_json::from_value(policy).unwrap());
+        }
+        protections
+    }
+
+    #[test]
+    fn a_firewall_does_not_stand_in_for_a_login_and_less_inspection_is_a_loss() {
+        let login = Value::Null;
+        let whole = json!({"bodyBytes": 1});
+        let partial = json!({"bodyBytes": 1, "partialBody": true});
+        let before = protections(&[&login, &whole]);
+        assert_eq!(before.missing_in(&protections(&[&whole])), ["external authentication"]);
+        assert_eq!(before.missing_in(&protections(&[&login, &partial])), ["inspection of whole request bodies"]);
+        assert!(before.missing_in(&protections(&[&login])).contains(&"the authorization service of a RoutePolicy"));
+    }
 
     #[test]
     fn skipping_the_audience_check_of_any_issuer_loses_a_protection() {
@@ -258,7 +290,7 @@ mod tests {
                 json!({"issuer": "b", "audiences": audiences, "skipAudienceCheck": audiences.is_empty(), "keys": keys});
             let jwt = json!({"issuer": "a", "audiences": ["a"], "keys": keys, "additionalIssuers": [second]});
             let mut protections = Protections::default();
-            protections.add(&serde_json::from_value(json!({"jwt": jwt})).unwrap());
+            protections.add(&policy_name(), &serde_json::from_value(json!({"jwt": jwt})).unwrap());
             protections
         };
         assert_eq!(with_second_issuer(&["b"]).missing_in(&with_second_issuer(&[])), ["the audience check of JWTs"]);

@@ -51,6 +51,27 @@ fn explain_lists_each_policy_with_its_source_and_evaluates_its_rules() -> Result
     Ok(())
 }
 
+const FIREWALL: &str = "
+apiVersion: scalws.io/v1alpha1
+kind: RoutePolicy
+metadata: {name: firewall, namespace: shop}
+spec:
+  externalAuth: {backendRef: {name: web, port: 80}, forwardBody: {maxBytes: 1024}, timeoutMilliseconds: 500}
+";
+
+#[test]
+fn explain_says_what_an_external_service_gets() -> Result<()> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    let annotated = "metadata: {annotations: {scalws.io/policy: firewall}, ";
+    let ingress = ingress("shop", "guarded", "a.test", "web", 80).replacen("metadata: {", annotated, 1);
+    shop.write("shop/guarded.yaml", &format!("{ingress}---{FIREWALL}"))?;
+    let line = format!("explain a.test --dir {} --echo -o wide", shop.manifests().display());
+    let text = operator.run(&line, 0, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
+    let wanted = "times out after 500 ms; the service gets the body, and more than 1024 bytes return 413";
+    ensure!(text.contains(wanted), "{text}");
+    Ok(())
+}
+
 const LEVELS: &str = "
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway

@@ -186,7 +186,10 @@ pub struct ExternalAuth {
     /// Passes the service's `Set-Cookie` to the client for every status, not only below 400.
     #[serde(default, skip_serializing_if = "is_default")]
     pub always_set_cookie: bool,
-    /// Uses the protocol of the Gateway API instead. Only `pool`, `target` and `responseHeaders` then apply.
+    /// The timeout of each subrequest in milliseconds, including its retries. Defaults to 30 s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_ms: Option<u32>,
+    /// Uses the protocol of the Gateway API instead. `host`, `method`, `signin` and `alwaysSetCookie` then do not apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ext_authz: Option<ExtAuthz>,
 }
@@ -207,6 +210,10 @@ pub struct ExtAuthz {
     /// Sends the request body, and returns 413 for one that is larger than this. 0 sends no body.
     #[serde(default, skip_serializing_if = "is_default")]
     pub body_bytes: u32,
+    /// Sends the first `bodyBytes` of a larger body instead of returning 413, and does not wait for the body of a gRPC
+    /// call.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub partial_body: bool,
     /// Changes to the request before it is authorized. Later services and the backend see them too.
     #[serde(default, skip_serializing_if = "is_default")]
     pub request_headers: HeaderChanges,

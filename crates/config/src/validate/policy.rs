@@ -84,6 +84,7 @@ fn check_external(external: &ExternalAuth) -> Checked {
     external.secret_headers.iter().try_for_each(|file| digest("secretHeaders", file))?;
     at_most("responseHeaders", external.response_headers.len(), HEADER_CHANGES_MAX)?;
     each("signin", &external.signin, check_url)?;
+    must(external.timeout_ms != Some(0), "timeoutMs: must be at least 1")?;
     let Some(ext_authz) = &external.ext_authz else {
         return each("responseHeaders", &external.response_headers, |name| changeable_header(name));
     };

@@ -249,9 +249,14 @@ impl<P> RouteChecks<P> {
     }
 
     /// Returns whether an authentication subrequest may use the route.
-    pub fn admits_subrequest(&self, info: &RequestInfo<'_>) -> bool {
+    ///
+    /// `authorized_by` are the policies whose authorization services have admitted the original request. They are not
+    /// asked again, or a firewall for a whole host would block the login service on that host.
+    pub fn admits_subrequest(&self, info: &RequestInfo<'_>, authorized_by: &[Arc<PolicyName>]) -> bool {
         let admits = |(at, policy): (usize, &Arc<Policy<P>>)| {
-            !self.authenticates(at, info) && policy.admits_address(info.client) && policy.check_rules(info).is_ok()
+            let is_authorized =
+                !self.authenticates(at, info) || authorized_by.iter().any(|name| **name == *policy.name());
+            is_authorized && policy.admits_address(info.client) && policy.check_rules(info).is_ok()
         };
         self.is_live() && self.policies().iter().enumerate().all(admits)
     }

@@ -129,7 +129,7 @@ impl<P> Policy<P> {
         })))
     }
 
-    /// Checks that the request can be sent to the service of an `ExternalAuth` filter.
+    /// Checks that the request can be sent to an external authorization service.
     pub(super) fn check_authorizable(&self, path: &str, body_length: Option<u64>) -> Result<(), EarlyResponse> {
         let Some(settings) = self.body().and_then(|body| body.external.as_ref()?.ext_authz.as_ref()) else {
             return Ok(());
@@ -137,7 +137,7 @@ impl<P> Policy<P> {
         if paths_to_authorize(path).is_none() {
             return Err(EarlyResponse::TooManyInterpretations);
         }
-        if settings.body_bytes > 0 && body_length > Some(settings.body_bytes.into()) {
+        if settings.body_bytes > 0 && !settings.partial_body && body_length > Some(settings.body_bytes.into()) {
             return Err(EarlyResponse::TooLargeToAuthorize(settings.body_bytes));
         }
         Ok(())

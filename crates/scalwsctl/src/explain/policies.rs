@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use config::{
-    Authentication, ExternalAuth, Jwks, Jwt, JwtIssuer, Kind, LimitKey, Network, ObjectRef, Oidc, PolicyBody,
+    Authentication, ExtAuthz, ExternalAuth, Jwks, Jwt, JwtIssuer, Kind, LimitKey, Network, ObjectRef, Oidc, PolicyBody,
     RequiredClaim, RouteAction,
 };
 use router::{Check, CheckedRequest, EarlyResponse, Networks, Pending, Reason, RequestInfo, cors};
@@ -244,7 +244,9 @@ impl<'a> Explainer<'a> {
         let pool = external.pool.as_ref().map(|pool| self.resources.pool(pool));
         let service = pool.as_ref().map_or("a route of this host", |pool| &pool.name);
         let denial = if external.ext_authz.is_some() { "its denial" } else { "a 403" };
-        let detail = format!("calls {service}; {denial} is forwarded and a failure returns 500");
+        let mut detail = format!("calls {service}; {denial} is forwarded and a failure returns 500");
+        detail.extend(external.timeout_ms.map(|ms| format!("; times out after {ms} ms")));
+        detail.extend(external.ext_authz.as_ref().map(|settings| format!("; {}", forwarded_body(settings))));
         self.record(Stage::Policy, "external auth", origin, detail);
         if let Some(pool) = pool.filter(|pool| pool.endpoints.is_empty()) {
             return Err(Outcome::response(
@@ -271,6 +273,17 @@ fn claim_rules(required: &[RequiredClaim], headers: &[(String, String)]) -> Stri
         text += &format!("; {claim} sets {header}");
     }
     text
+}
+
+/// Describes how much of the request body an authorization service gets.
+fn forwarded_body(settings: &ExtAuthz) -> String {
+    match settings.body_bytes {
+        0 => "the service gets no body".to_owned(),
+        bytes if settings.partial_body => {
+            format!("the service gets the first {bytes} bytes of the body, except with gRPC")
+        }
+        bytes => format!("the service gets the body, and more than {bytes} bytes return 413"),
+    }
 }
 
 /// Names what a policy configures. Header values are omitted, because they may be credentials.

@@ -6,17 +6,13 @@ use http::{HeaderMap, Response, StatusCode, Version};
 
 use super::local_response::LocalError;
 use crate::protocol::body::ResponseBody;
+use crate::protocol::headers::has_grpc_type;
 
 const GRPC: &str = "application/grpc";
 
 /// Returns whether this is a gRPC request. gRPC-Web is not.
 pub fn is_request(head: &Parts) -> bool {
     head.version == Version::HTTP_2 && has_grpc_type(&head.headers)
-}
-
-pub(super) fn has_grpc_type(headers: &HeaderMap) -> bool {
-    let suffix = headers.get(CONTENT_TYPE).and_then(|value| value.as_bytes().strip_prefix(GRPC.as_bytes()));
-    matches!(suffix, Some([] | [b'+' | b';', ..]))
 }
 
 /// Converts an error that the proxy generated into a gRPC status, and makes a timeout end a response stream with one.

@@ -11,6 +11,7 @@ use tower::{Layer, Service, service_fn};
 
 use super::grpc;
 use crate::protocol::body::{BodyError, ReceivedBody, ResponseBody, UnreadBody};
+use crate::protocol::headers::has_grpc_type;
 
 /// The content types that the library converts. Others, such as `+json`, are forwarded as they are.
 const TYPES: [&str; 4] = [
@@ -47,7 +48,7 @@ pub fn convert_request(head: &mut Parts, body: &mut UnreadBody) -> Option<Respon
 
     Some(Box::new(move |response| {
         let mut response = grpc::convert_errors(response);
-        if !grpc::has_grpc_type(response.headers()) {
+        if !has_grpc_type(response.headers()) {
             return response;
         }
         // The trailers become part of the body.

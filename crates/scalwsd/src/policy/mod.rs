@@ -121,7 +121,9 @@ impl Policies {
                     let oidc = Oidc::build(name, oidc, limit_key, pools, keys, &mut self.metadata_caches)?;
                     Authenticator::Oidc(oidc.into())
                 }
-                Authentication::External(auth) => Authenticator::External(External::build(auth, pools, keys)?.into()),
+                Authentication::External(auth) => {
+                    Authenticator::External(External::build(name, auth, pools, keys)?.into())
+                }
             });
         }
 
@@ -166,11 +168,13 @@ pub trait SubrequestRouter: Sync {
     /// Returns the pool for the subrequest, and applies the route's path and `Host` rewrites to it.
     ///
     /// # Errors
-    /// Fails unless a live route forwards the subrequest without requiring credentials.
+    /// Fails unless a live route forwards the subrequest without requiring credentials. See
+    /// [`router::RouteChecks::admits_subrequest`] for `authorized_by`.
     fn route_subrequest(
         &self,
         info: &RequestInfo<'_>,
         origin: &Origin<'_>,
+        authorized_by: &[Arc<PolicyName>],
         request: &mut Request<Bytes>,
     ) -> Result<&Pool, String>;
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{Compression, FragmentBody, PoolName, ProxyProtocol, Redirect, RouteAction, UrlTemplate};
+use config::{Compression, FragmentBody, PolicyName, PoolName, ProxyProtocol, Redirect, RouteAction, UrlTemplate};
 use http::{HeaderMap, Request, StatusCode};
 use router::{Access, Fragment, RequestInfo};
 
@@ -159,6 +159,7 @@ impl SubrequestRouter for MatchedHost<'_> {
         &self,
         info: &RequestInfo<'_>,
         origin: &Origin<'_>,
+        authorized_by: &[Arc<PolicyName>],
         request: &mut Request<Bytes>,
     ) -> Result<&Pool, String> {
         // Header matches and canaries are ignored, so that a client cannot choose its authentication service. For the
@@ -171,7 +172,7 @@ impl SubrequestRouter for MatchedHost<'_> {
         if route.checks.is_on_shared_host() {
             return Err(router::EarlyResponse::SharedHost.to_string());
         }
-        let admits = |client| route.checks.admits_subrequest(&RequestInfo { client, ..*info });
+        let admits = |client| route.checks.admits_subrequest(&RequestInfo { client, ..*info }, authorized_by);
         if !origin.clients().all(admits) {
             return Err(
                 "the route to the service requires credentials, denies the client address or has a rule that matches"

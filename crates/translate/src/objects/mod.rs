@@ -10,6 +10,7 @@ mod kind;
 mod label_selector;
 mod listener_settings;
 mod meta;
+mod policy_external_auth;
 mod policy_forwarding;
 mod policy_jwt;
 mod policy_oidc;
@@ -50,6 +51,7 @@ pub use listener_settings::{
     Hsts, PublicPorts, TlsSettings, TlsVersion, TracingSettings,
 };
 pub use meta::{NO_TIME, NameParts, NamespacedName, ObjectMeta, StringMap};
+pub use policy_external_auth::{PolicyAuthProtocol, PolicyAuthService, PolicyExternalAuth, PolicyForwardBody};
 pub use policy_forwarding::{
     PolicyAlgorithm, PolicyBackendAddress, PolicyCompression, PolicyErrorBackend, PolicyErrorPages,
     PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry, PolicyTimeouts,
@@ -65,10 +67,9 @@ pub use proxy_settings::{
     BadSetting, Budget, DomainAssignment, GlobalAuth, Namespaces, ProxySettings, RequiredPolicy, Tenancy,
 };
 pub use route_policy::{
-    PolicyBasicAuth, PolicyCondition, PolicyCors, PolicyExternalAuth, PolicyHeaderMatch, PolicyLimits, PolicyRate,
-    PolicyRedirect, PolicyRequestHeader, PolicyRequestHeaders, PolicyResponse, PolicyResponseHeader,
-    PolicyResponseHeaders, PolicyRule, PolicySatisfy, PolicyTarget, PolicyTextMatch, PolicyUsersFormat,
-    RoutePolicySpec,
+    PolicyBasicAuth, PolicyCondition, PolicyCors, PolicyHeaderMatch, PolicyLimits, PolicyRate, PolicyRedirect,
+    PolicyRequestHeader, PolicyRequestHeaders, PolicyResponse, PolicyResponseHeader, PolicyResponseHeaders, PolicyRule,
+    PolicySatisfy, PolicyTarget, PolicyTextMatch, PolicyUsersFormat, RoutePolicySpec,
 };
 pub use secret::{ConfigMap, Namespace, Secret, SecretBytes};
 pub(crate) use secret::{DATA_DROPPED, SecretFile};

@@ -7,6 +7,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::policy_external_auth::PolicyExternalAuth;
 use super::policy_forwarding::{
     PolicyBackendAddress, PolicyCompression, PolicyErrorPages, PolicyLoadBalancing, PolicyProxyProtocol, PolicyRetry,
     PolicyTimeouts,
@@ -42,7 +43,7 @@ pub struct RoutePolicySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyBasicAuth")]
     pub basic_auth: Option<PolicyBasicAuth>,
-    /// Asks a service whether to admit each request, as the annotation auth-url does.
+    /// Asks a service whether to admit each request, such as a login service or a web application firewall.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PolicyExternalAuth")]
     pub external_auth: Option<PolicyExternalAuth>,
@@ -178,32 +179,6 @@ pub enum PolicyUsersFormat {
     #[default]
     Htpasswd,
     Map,
-}
-
-/// External authentication.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct PolicyExternalAuth {
-    /// The HTTP or HTTPS URL of the service. Its path and query may have variables.
-    #[schemars(length(min = 1, max = 4096))]
-    pub url: String,
-    /// The method of the authentication request. Defaults to GET.
-    #[serde(default, skip_serializing_if = "is_default")]
-    #[schemars(extend("enum" = ["GET", "HEAD", "POST"]))]
-    pub method: String,
-    /// Where clients are redirected when the service returns 401.
-    #[serde(default, rename = "signinURL", skip_serializing_if = "is_default")]
-    pub signin_url: String,
-    /// The query parameter of signinURL that gets the original URL. Defaults to rd.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub signin_redirect_param: String,
-    /// The headers that are copied from the service's response to the backend request. Clients cannot set them.
-    #[serde(default, skip_serializing_if = "is_default")]
-    #[schemars(length(max = 64))]
-    pub response_headers: Vec<String>,
-    /// Passes the service's Set-Cookie to the client for every status, not only below 400.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub always_set_cookie: bool,
 }
 
 /// Rate and concurrency limits.

@@ -5,6 +5,7 @@ pub(crate) mod address;
 pub(crate) mod backend;
 pub(crate) mod certificate;
 pub(crate) mod derived;
+pub(crate) mod ext_authz;
 pub(crate) mod files;
 pub(crate) mod forward_settings;
 pub(crate) mod grant;

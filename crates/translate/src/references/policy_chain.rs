@@ -95,9 +95,12 @@ impl<'a> PolicyChain<'a> {
     }
 
     /// Lets some requests skip the authentication of a policy, if it has any.
+    ///
+    /// A path that needs no login still needs its firewall, so only ACME challenges skip an authorization service.
     pub(crate) fn exempt(&mut self, policy: Option<&Policy>, exemption: Option<AuthExemption>) {
         if let Some((policy, exemption)) = policy.zip(exemption)
             && policy.has_auth
+            && (!policy.has_ext_authz || exemption == AuthExemption::AcmeChallenges)
         {
             self.auth_exemptions.push((policy.name.clone(), exemption));
         }

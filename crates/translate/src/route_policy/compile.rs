@@ -5,6 +5,7 @@ use config::{
     ResponseHeader, Satisfy, Template, text,
 };
 
+use super::external_auth::{self, AuthPool};
 use super::fields::{
     Parsed, claim_name, cookie_name, each, field, header_name, invalid, networks, non_empty, read_header_name,
 };
@@ -28,7 +29,7 @@ const TARGETS_MAX: usize = 16;
 const AUDIENCES_MAX: usize = 16;
 pub(super) const ISSUERS_MAX: usize = 8;
 
-/// The contents of the Secrets and ConfigMaps that a policy refers to, and its error backend.
+/// The contents of the Secrets and ConfigMaps that a policy refers to, and the pools of its Services.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ReferencedFiles {
     pub(super) users: Option<SecretFile>,
@@ -36,6 +37,7 @@ pub(super) struct ReferencedFiles {
     pub(super) keys: Vec<Option<SecretFile>>,
     pub(super) oidc: Option<OidcFiles>,
     pub(super) error_backend: Option<ErrorBackend>,
+    pub(super) auth_pool: Option<AuthPool>,
 }
 
 struct Compiler<'a> {
@@ -118,7 +120,8 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
     let jwt = jwt.as_ref().map(|jwt| compiler.jwt(jwt)).transpose()?;
     let login = oidc_spec.as_ref().map(|spec| oidc::compile(id.key(), spec, files.oidc.as_ref(), &mut compiler.shared));
     let (oidc, provider) = login.transpose()?.unzip();
-    let external = external_auth.as_ref().map(|auth| compiler.external(auth, &auth_request_headers)).transpose()?;
+    let external =
+        external_auth.as_ref().map(|auth| compiler.external(auth, *satisfy, &auth_request_headers)).transpose()?;
     let request_headers = headers_file("spec.requestHeaders", &headers, &mut compiler.shared)?;
 
     let satisfy = if *satisfy == PolicySatisfy::Any { Satisfy::Any } else { Satisfy::All };
@@ -192,7 +195,22 @@ impl Compiler<'_> {
         Ok((server.pool_name(self.namespace, false), server, target))
     }
 
-    fn external(&mut self, spec: &PolicyExternalAuth, headers: &[(String, Template)]) -> Parsed<ExternalAuth> {
+    fn external(
+        &mut self,
+        spec: &PolicyExternalAuth,
+        satisfy: PolicySatisfy,
+        headers: &[(String, Template)],
+    ) -> Parsed<ExternalAuth> {
+        external_auth::check(spec, satisfy)?;
+        let auth = match spec.backend_ref {
+            Some(_) => external_auth::compile(spec, self.files.auth_pool.as_ref(), &mut self.shared)?,
+            None => self.auth_url(spec)?,
+        };
+        let secret_headers = headers_file("spec.authRequestHeaders", headers, &mut self.shared)?;
+        Ok(ExternalAuth { secret_headers, timeout_ms: spec.timeout_milliseconds, ..auth })
+    }
+
+    fn auth_url(&mut self, spec: &PolicyExternalAuth) -> Parsed<ExternalAuth> {
         let (pool, server, target) = self.server("spec.externalAuth.url", &spec.url)?;
         let method = match spec.method.as_str() {
             "" | "GET" => AuthMethod::Get,
@@ -210,7 +228,6 @@ impl Compiler<'_> {
             host: Some(server.host),
             target,
             method,
-            secret_headers: headers_file("spec.authRequestHeaders", headers, &mut self.shared)?,
             response_headers: each("spec.externalAuth.responseHeaders", names, HEADERS_MAX, |at, name| {
                 header_name(at, name)
             })?,

@@ -5,6 +5,7 @@
 
 mod claim_rules;
 mod compile;
+mod external_auth;
 mod fields;
 mod forwarding;
 mod oidc;

@@ -1,8 +1,11 @@
-//! A RoutePolicy refers to Secrets, ConfigMaps, Services and targets in its own namespace, and to the servers of its URLs.
+//! A RoutePolicy refers to Secrets, ConfigMaps and targets in its own namespace, to Services, and to the servers of its
+//! URLs.
 
 use std::collections::BTreeMap;
 
 use super::compile::{ISSUERS_MAX, ReferencedFiles};
+use super::external_auth;
+use crate::references::grant::GrantView;
 use super::oidc::OidcFiles;
 use crate::gateway::problem::Problem;
 use crate::ingress::annotations::policy_values;
@@ -11,7 +14,7 @@ use crate::model::{Finding, SecretFile, SharedResources, reasons, shorten};
 use crate::objects::{NamespacedName, PolicyJwks, PolicyUsersFormat, RoutePolicySpec, Secret};
 use crate::references::forward_settings::ErrorBackend;
 use crate::references::pool::{self, Server};
-use crate::references::{ReferenceView, default_target, files};
+use crate::references::{default_target, files};
 
 /// Returns the key sets of a policy, each with the path of its issuer.
 fn key_sets(spec: &RoutePolicySpec) -> impl Iterator<Item = (String, PolicyJwks)> {
@@ -32,8 +35,16 @@ pub(crate) fn config_maps(namespace: &str, spec: &RoutePolicySpec) -> impl Itera
     names.map(move |name| NamespacedName::new(namespace, name))
 }
 
+/// Returns the Services that a policy in `namespace` refers to.
+pub(crate) fn services(namespace: &str, spec: &RoutePolicySpec) -> impl Iterator<Item = NamespacedName> + use<> {
+    let authorizer = spec.external_auth.as_ref().and_then(|auth| auth.backend_ref.as_ref());
+    let authorizer = authorizer.map(|backend| external_auth::service_name(namespace, backend));
+    let error_pages = error_service(namespace, spec).map(|(service, _)| service);
+    authorizer.into_iter().chain(error_pages)
+}
+
 /// Returns the Service and port that serve the error pages of a policy in `namespace`.
-pub(crate) fn error_service(namespace: &str, spec: &RoutePolicySpec) -> Option<(NamespacedName, u16)> {
+fn error_service(namespace: &str, spec: &RoutePolicySpec) -> Option<(NamespacedName, u16)> {
     let backend = spec.error_pages.as_ref()?.backend_ref.as_ref()?;
     Some((NamespacedName::new(namespace, &backend.name), backend.port))
 }
@@ -47,14 +58,14 @@ pub(crate) fn servers(spec: &RoutePolicySpec) -> impl Iterator<Item = Server> {
 
 /// Reads the files of the policies of one namespace.
 pub(super) struct FileReader<'a> {
-    view: &'a dyn ReferenceView,
+    view: &'a dyn GrantView,
     namespace: &'a str,
     /// The key sets of ConfigMaps, so that each is parsed once.
     key_sets: BTreeMap<NamespacedName, Result<SecretFile, String>>,
 }
 
 impl<'a> FileReader<'a> {
-    pub(super) fn new(view: &'a dyn ReferenceView, namespace: &'a str) -> FileReader<'a> {
+    pub(super) fn new(view: &'a dyn GrantView, namespace: &'a str) -> FileReader<'a> {
         FileReader { view, namespace, key_sets: BTreeMap::new() }
     }
 
@@ -71,7 +82,19 @@ impl<'a> FileReader<'a> {
         let problem = problem.or(oidc.as_ref().err()).cloned();
         let keys = keys.into_iter().map(|file| file.ok().flatten()).collect();
         let error_backend = self.error_backend(spec, findings);
-        (ReferencedFiles { users: users.ok().flatten(), keys, oidc: oidc.ok().flatten(), error_backend }, problem)
+
+        let auth = spec.external_auth.as_ref();
+        let auth_pool = auth.map_or(Ok(None), |auth| external_auth::resolve(self.view, self.namespace, auth));
+        let problem = problem.or_else(|| auth_pool.as_ref().err().cloned());
+
+        let files = ReferencedFiles {
+            users: users.ok().flatten(),
+            keys,
+            oidc: oidc.ok().flatten(),
+            auth_pool: auth_pool.ok().flatten(),
+            error_backend,
+        };
+        (files, problem)
     }
 
     /// An unusable Service gets only a warning, because routes are safe to serve without error pages.

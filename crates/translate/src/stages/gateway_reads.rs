@@ -132,7 +132,8 @@ pub(super) fn route_policies(cluster: &ClusterState, namespace: &str) -> Vec<Key
         keys.extend(references::secrets(namespace, &policy.spec).map(Key::Files));
         keys.extend(references::config_maps(namespace, &policy.spec).map(Key::ConfigMap));
         keys.extend(references::servers(&policy.spec).flat_map(|server| Key::of_server(namespace, &server)));
-        if let Some((service, _)) = references::error_service(namespace, &policy.spec) {
+        for service in references::services(namespace, &policy.spec) {
+            keys.extend(Key::grants_for(namespace, &service));
             keys.extend([Key::Backend(service.clone()), Key::TlsPolicies(service)]);
         }
     }

@@ -126,6 +126,10 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         spec
     };
     let when = |condition: Value| json!({"rules": [{"when": [condition], "respond": {"statusCode": 403}}]});
+    let with_service = |mut fields: Value| {
+        fields["backendRef"] = json!({"name": "waf", "port": 80});
+        json!({"externalAuth": fields})
+    };
     let set = |name: &str, value: &str| json!({"requestHeaders": {"set": [{"name": name, "value": value}]}});
     for (spec, expected) in [
         (Value::Null, "spec: missing field"),
@@ -140,6 +144,26 @@ fn an_invalid_field_is_named_and_rejects_the_ingress() {
         (json!({"externalAuth": {"url": "http://a.io/$1"}}), "spec.externalAuth.url: $1 to $9"),
         (json!({"externalAuth": {"url": "http://a.io", "method": "PUT"}}), "spec.externalAuth.method"),
         (json!({"externalAuth": {"url": "http://a.io", "responseHeaders": ["Host"]}}), "responseHeaders[0]"),
+        (json!({"externalAuth": {}}), "spec.externalAuth: set exactly one of url and backendRef"),
+        (with_service(json!({"url": "http://a.io"})), "spec.externalAuth: set exactly one of url and backendRef"),
+        (
+            json!({"externalAuth": {"url": "http://a.io", "forwardBody": {"maxBytes": 1}}}),
+            "forwardBody: applies only with backendRef",
+        ),
+        (json!({"externalAuth": {"url": "http://a.io", "timeoutMilliseconds": 0}}), "timeoutMilliseconds: 0 is not"),
+        (with_service(json!({"timeoutMilliseconds": 60_001})), "timeoutMilliseconds: 60001 is not"),
+        (with_service(json!({"signinURL": "/in"})), "spec.externalAuth.signinURL: applies only with url"),
+        (with_service(json!({"protocol": "GRPC", "path": "/a"})), "spec.externalAuth.path: applies only"),
+        (with_service(json!({"path": "/a b"})), "spec.externalAuth.path"),
+        (with_service(json!({"forwardBody": {"maxBytes": 0}})), "forwardBody.maxBytes: 0 is not"),
+        (with_service(json!({"forwardBody": {"maxBytes": 1_048_577}})), "forwardBody.maxBytes: 1048577 is not"),
+        (with_service(json!({"allowedHeaders": ["a b"]})), "spec.externalAuth.allowedHeaders[0]"),
+        (with_service(json!({"responseHeaders": ["Proxy-Authorization"]})), "responseHeaders[0]: the header"),
+        (with_service(json!({"failOpen": true})), "spec.externalAuth.failOpen: unknown field"),
+        (
+            json!({"satisfy": "Any", "externalAuth": {"backendRef": {"name": "waf", "port": 80}}}),
+            "spec.satisfy: with Any",
+        ),
         (json!({"jwt": jwt(json!({"url": "https://localhost/keys"}))}), "spec.jwt.jwks.url: the server localhost"),
         (json!({"jwt": jwt(json!({"url": "https://a.io/$host"}))}), "spec.jwt.jwks.url: variables"),
         (json!({"jwt": jwt(json!({"url": "https://a.io", "secretName": "s"}))}), "spec.jwt.jwks: set exactly one"),

@@ -1,24 +1,29 @@
-//! Implements the Gateway API's `ExternalAuth` filter (GEP-1494) over HTTP and gRPC.
+//! Implements external authorization (GEP-1494) over HTTP and gRPC, for `ExternalAuth` filters and RoutePolicies.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use config::limits::HEADER_CHANGES_MAX;
 use config::text::changeable_header;
-use config::{ExtAuthz, Piece, Template};
+use config::{ExtAuthz, FragmentName, Piece, Template};
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
-use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Version};
 use http_body_util::{BodyExt, Limited};
 use router::subrequest::Purpose;
 use router::{EarlyResponse, Reason, RequestInfo};
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
-use super::{AuthOutput, External, Service, TIMEOUT, failed, sanitized_headers, subrequest_path};
+use super::{AuthOutput, External, Service, failed, sanitized_headers, subrequest_path};
 use crate::policy::{AdmissionRequest, Denial};
-use crate::protocol::body::UnreadBody;
-use crate::protocol::headers::{HeaderEdits, Origin, for_client};
+use crate::protocol::body::{Account, BodyStart, Oversize, UnreadBody};
+use crate::protocol::headers::{HeaderEdits, Origin, for_client, has_grpc_type};
 use crate::upstream::{Pool, SendError};
 
 /// The size limit for the body of a denial and for a gRPC response.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
+/// Tells the service whether it gets only the start of the body, as in Envoy.
+const PARTIAL_BODY: HeaderName = HeaderName::from_static("x-envoy-auth-partial-body");
 
 /// The header changes of a service that admits a request.
 #[derive(Default)]
@@ -39,23 +44,24 @@ impl External {
         // The service may compare paths literally, so it must admit each one that a backend could serve.
         let paths = router::paths_to_authorize(incoming.info.path).ok_or(EarlyResponse::TooManyInterpretations)?;
         let length = body.length();
-        let body = match settings.body_bytes {
-            0 => Bytes::new(),
-            max_bytes => body.peek(&pool.account, max_bytes as usize).await.map_err(|error| {
-                let error = SendError::from(error);
-                Denial::new(Reason::External, error.status(), format!("external authorization: {error}"))
-            })?,
-        };
-        let size = if settings.body_bytes == 0 { length } else { Some(body.len() as u64) };
+        let BodyStart { data: body, is_complete } = read_body(settings, pool, incoming, body).await?;
+        let size = if is_complete { Some(body.len() as u64) } else { length };
+
         let reserved = [&auth_output.reserved[..], &auth_output.claim_names].concat();
         let mut sanitized = sanitized_headers(incoming, &reserved, &mut auth_output.id);
         auth_output.apply_edits(&mut sanitized);
         auth_output.set_identity(&mut sanitized);
-        let headers = select(&sanitized, |name| match settings.grpc {
+        let mut headers = select(&sanitized, |name| match settings.grpc {
             true if settings.allowed_headers.is_empty() => true,
             false if name == AUTHORIZATION => true,
             _ => settings.allowed_headers.iter().any(|allowed| name == allowed.as_str()),
         });
+        let mut edits = self.header_edits(&RequestInfo { headers: &sanitized, ..incoming.info })?;
+        let is_partial = HeaderValue::from_static(if is_complete { "false" } else { "true" });
+        edits.set(PARTIAL_BODY, (settings.body_bytes > 0).then_some(is_partial));
+        edits.apply(&mut headers);
+        incoming.info.budget.check()?;
+
         let written = incoming.info.target;
         let query = written.find('?').map_or("", |at| &written[at..]);
         // Normalized, so that `A.example.` cannot bypass the service's rule for `a.example`.
@@ -67,13 +73,15 @@ impl External {
             let changes = if settings.grpc {
                 let id = auth_output.id.as_ref().map_or(&[][..], HeaderValue::as_bytes);
                 let request = CheckRequest { info: &info, origin: incoming.origin, host: &host, id, body: &body, size };
-                evaluate(call(pool, request.encode(), incoming.origin).await?, &sanitized)?
+                evaluate(call(pool, request.encode(), incoming.origin, self.timeout).await?, &sanitized)?
             } else {
                 self.over_http(pool, &info, incoming.origin, &host, body.clone()).await?
             };
             first.get_or_insert(changes);
         }
+
         let Allowed { edits, for_client } = first.unwrap_or_default();
+        auth_output.authorized_by.push(Arc::clone(&self.policy));
         auth_output.reserved.extend_from_slice(&self.response_headers);
         auth_output.edits.push(edits);
         auth_output.for_client.extend(for_client.into_iter().map(|header| (header.name, header.value, true)));
@@ -95,7 +103,7 @@ impl External {
         let mut request = request.header(CONTENT_LENGTH, body.len()).body(body).map_err(failed)?;
         request.headers_mut().extend(info.headers.clone());
         origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
-        let (response, body) = for_client(pool.send(request, TIMEOUT).await.map_err(failed)?).into_parts();
+        let (response, body) = for_client(pool.send(request, self.timeout).await.map_err(failed)?).into_parts();
         if response.status == StatusCode::OK {
             body.discard(pool.budget());
             return Ok(Allowed { edits: self.copy_headers(&response.headers)?, for_client: Vec::new() });
@@ -121,6 +129,30 @@ impl External {
     }
 }
 
+/// Returns the part of the request body that the service gets.
+async fn read_body(
+    settings: &ExtAuthz,
+    pool: &Pool,
+    incoming: &AdmissionRequest<'_>,
+    body: &mut UnreadBody,
+) -> Result<BodyStart, Denial> {
+    let is_empty = body.length() == Some(0);
+    // The client of a streaming call may wait for a response before it sends anything more.
+    let may_stream = incoming.origin.version == Version::HTTP_2 && has_grpc_type(incoming.info.headers);
+    if is_empty || settings.body_bytes == 0 || (settings.partial_body && may_stream) {
+        return Ok(BodyStart { data: Bytes::new(), is_complete: is_empty });
+    }
+
+    // Many namespaces may use one service, so each buffers within its own quota.
+    let route = FragmentName::from_name(incoming.fragment).map_err(failed)?.source;
+    let account = Account { buffers: Arc::clone(&pool.account.buffers), namespace: route.namespace.into() };
+    let oversize = if settings.partial_body { Oversize::Truncate } else { Oversize::Reject };
+    body.peek(&account, settings.body_bytes as usize, oversize).await.map_err(|error| {
+        let error = SendError::from(error);
+        Denial::new(Reason::External, error.status(), format!("external authorization: {error}"))
+    })
+}
+
 /// Returns the headers that `wanted` accepts, without framing, hop-by-hop and `Host` headers.
 fn select(headers: &HeaderMap, wanted: impl Fn(&HeaderName) -> bool) -> HeaderMap {
     let selected = headers.iter().filter(|(name, _)| is_changeable(name) && wanted(name));
@@ -144,13 +176,13 @@ fn denial(status: StatusCode, headers: &HeaderMap, body: Bytes) -> Denial {
 }
 
 /// Makes the unary gRPC call.
-async fn call(pool: &Pool, message: Vec<u8>, origin: &Origin<'_>) -> Result<CheckResponse, Denial> {
+async fn call(pool: &Pool, message: Vec<u8>, origin: &Origin<'_>, timeout: Duration) -> Result<CheckResponse, Denial> {
     let length = u32::try_from(message.len()).map_err(failed)?.to_be_bytes();
     let request = Request::post(envoy::CHECK_PATH).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");
     // The first byte says that the message is not compressed.
     let mut request = request.body([&[0][..], &length, &message].concat().into()).map_err(failed)?;
     origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
-    let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
+    let (response, body) = pool.send(request, timeout).await.map_err(failed)?.into_parts();
     let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?;
     let code = body.trailers().unwrap_or(&response.headers).get("grpc-status");
     if response.status != StatusCode::OK || code.is_none_or(|code| code != "0") {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use config::text::changeable_header;
-use config::{AuthMethod, ExtAuthz, ExternalAuth, Piece, Template, UrlTemplate};
+use config::{AuthMethod, ExtAuthz, ExternalAuth, Piece, PolicyName, Template, UrlTemplate};
 use http::header::{
     CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, PROXY_AUTHORIZATION, SET_COOKIE, TRAILER,
     WWW_AUTHENTICATE,
@@ -27,14 +27,16 @@ use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
 
-/// Includes retries.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Services built for other proxies trust these headers. Even a trusted peer may relay them from the client.
 const FORWARD_AUTH_HEADERS: [&str; 3] = ["x-forwarded-method", "x-forwarded-uri", "x-forwarded-url"];
 
 /// The runtime form of [`ExternalAuth`].
 pub(super) struct External {
+    policy: Arc<PolicyName>,
     service: Service,
+    /// For each subrequest, including its retries.
+    timeout: Duration,
     target: Template,
     method: Method,
     /// The defaults, then the policy's headers. The last value for a name wins, and empty values are omitted.
@@ -73,6 +75,8 @@ pub(super) struct AuthOutput {
     pub(super) claim_names: Vec<HeaderName>,
     /// The changes made by a route's filters and by their services, in order.
     pub(super) edits: Vec<HeaderEdits>,
+    /// The policies whose `ext_authz` services have admitted the request.
+    authorized_by: Vec<Arc<PolicyName>>,
     /// Headers for the client, and whether each is also sent with error responses.
     pub(super) for_client: Vec<(HeaderName, HeaderValue, bool)>,
 }
@@ -99,7 +103,12 @@ impl AuthOutput {
 }
 
 impl External {
-    pub(super) fn build(auth: &ExternalAuth, pools: &Pools, keys: &Keys) -> Result<External, Fault> {
+    pub(super) fn build(
+        policy: &PolicyName,
+        auth: &ExternalAuth,
+        pools: &Pools,
+        keys: &Keys,
+    ) -> Result<External, Fault> {
         let name = |text: &str| headers::parse_name(text).map_err(|why| Fault::invalid(format!("external: {why}")));
         let secret =
             auth.secret_headers.as_ref().map(|digest| read_file("external.secretHeaders", digest, keys)).transpose()?;
@@ -108,16 +117,18 @@ impl External {
             .iter()
             .chain(secret.iter().flatten())
             .map(|(name, value)| (name.as_str(), value.clone()));
-        let request_headers =
-            default_headers(auth).into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
+        let defaults = if auth.ext_authz.is_none() { default_headers(auth).to_vec() } else { Vec::new() };
+        let request_headers = defaults.into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
         let ext_authz = auth.ext_authz.as_ref().map(|settings| {
             HeaderEdits::compile(&settings.request_headers).map(|changes| Box::new((settings.clone(), changes)))
         });
         Ok(External {
+            policy: Arc::new(policy.clone()),
             service: auth
                 .pool
                 .as_ref()
                 .map_or(Service::OwnHost, |pool| Service::Pool(pools.get(&pool.to_name()).cloned())),
+            timeout: auth.timeout_ms.map_or(DEFAULT_TIMEOUT, |ms| Duration::from_millis(ms.into())),
             target: auth.target.clone(),
             method: match auth.method {
                 AuthMethod::Get => Method::GET,
@@ -164,7 +175,7 @@ impl External {
     /// Returns the headers of a response that admits the request.
     async fn call(&self, incoming: &AdmissionRequest<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
         let (pool, request) = self.subrequest(incoming, auth_output)?;
-        let (response, body) = pool.send(request, TIMEOUT).await.map_err(failed)?.into_parts();
+        let (response, body) = pool.send(request, self.timeout).await.map_err(failed)?.into_parts();
         body.discard(pool.budget());
         let cookies = response.headers.get_all(SET_COOKIE).iter();
         auth_output.for_client.extend(cookies.map(|cookie| (SET_COOKIE, cookie.clone(), self.always_set_cookie)));
@@ -216,9 +227,10 @@ impl External {
         incoming.origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
         let pool = match &self.service {
             Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
-            Service::OwnHost => {
-                incoming.host.route_subrequest(&subrequest, incoming.origin, &mut request).map_err(failed)?
-            }
+            Service::OwnHost => incoming
+                .host
+                .route_subrequest(&subrequest, incoming.origin, &auth_output.authorized_by, &mut request)
+                .map_err(failed)?,
         };
         info.budget.check()?;
         Ok((pool, request))
@@ -230,13 +242,18 @@ impl External {
         for name in &[CONTENT_LENGTH, TRAILER] {
             headers.remove(name);
         }
+        self.header_edits(info)?.apply(&mut headers);
+        Ok(headers)
+    }
+
+    /// Expands the headers that are set on the subrequest.
+    fn header_edits(&self, info: &RequestInfo<'_>) -> Result<HeaderEdits, Denial> {
         let mut edits = HeaderEdits::default();
         for (name, value) in &self.request_headers {
             let value = HeaderValue::from_str(&info.text(value)).map_err(failed)?;
             edits.set(name.clone(), (!value.is_empty()).then_some(value));
         }
-        edits.apply(&mut headers);
-        Ok(headers)
+        Ok(edits)
     }
 }
 

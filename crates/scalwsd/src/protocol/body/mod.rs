@@ -10,7 +10,7 @@ mod response;
 pub(crate) use buffer::FREE_BYTES;
 pub use quotas::{Account, Buffers};
 pub use received::ReceivedBody;
-pub use request::{Progress, RequestBody, Stage, UnreadBody};
+pub use request::{BodyStart, Oversize, Progress, RequestBody, Stage, UnreadBody};
 pub(super) use response::Encoder;
 pub use response::{BodyObserver, ResponseBody};
 

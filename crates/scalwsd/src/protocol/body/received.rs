@@ -40,6 +40,7 @@ enum Kind {
     Http1(IncomingBody),
     Http2(Box<Http2Body>),
     Stored(Box<StoredBody>),
+    Prefixed(Box<PrefixedBody>),
     /// The mutex only makes it `Sync`.
     Converted(Box<Mutex<UnsyncBoxBody<Bytes, BodyError>>>),
 }
@@ -50,6 +51,13 @@ struct StoredBody {
     data: Bytes,
     trailers: Option<HeaderMap>,
     has_length: bool,
+}
+
+/// A body whose start has already been read.
+#[derive(Debug)]
+struct PrefixedBody {
+    start: Bytes,
+    rest: ReceivedBody,
 }
 
 #[derive(Debug)]
@@ -89,6 +97,11 @@ impl ReceivedBody {
         ReceivedBody(Kind::Stored(Box::new(StoredBody { data, trailers, has_length })))
     }
 
+    /// Yields `start` again, and then the rest of this body.
+    pub(super) fn after(self, start: Bytes) -> ReceivedBody {
+        ReceivedBody(Kind::Prefixed(Box::new(PrefixedBody { start, rest: self })))
+    }
+
     /// Wraps a body that is converted from gRPC-Web as it arrives. Its length is unknown.
     pub(crate) fn converted(body: UnsyncBoxBody<Bytes, BodyError>) -> ReceivedBody {
         ReceivedBody(Kind::Converted(Box::new(Mutex::new(body))))
@@ -119,6 +132,7 @@ impl ReceivedBody {
     pub(crate) fn is_received(&self) -> bool {
         match &self.0 {
             Kind::Empty | Kind::Stored(_) => true,
+            Kind::Prefixed(body) => body.rest.is_received(),
             Kind::Converted(body) => body.lock().is_end_stream(),
             Kind::Http1(body) => body.is_received(),
             Kind::Http2(body) => body.inbox.lock().is_closed,
@@ -238,6 +252,8 @@ impl Body for ReceivedBody {
                 Poll::Ready(body.trailers.take().map(Frame::trailers).map(Ok))
             }
             Kind::Stored(body) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut body.data))))),
+            Kind::Prefixed(body) if body.start.is_empty() => Pin::new(&mut body.rest).poll_frame(cx),
+            Kind::Prefixed(body) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut body.start))))),
         }
     }
 
@@ -247,6 +263,7 @@ impl Body for ReceivedBody {
             Kind::Http1(body) => body.remaining() == Some(0),
             Kind::Converted(body) => body.lock().is_end_stream(),
             Kind::Stored(body) => body.data.is_empty() && body.trailers.is_none(),
+            Kind::Prefixed(body) => body.start.is_empty() && body.rest.is_end_stream(),
             Kind::Http2(body) => {
                 let inbox = body.inbox.lock();
                 body.taken.is_empty() && inbox.is_closed && inbox.data.is_empty() && inbox.last.is_none()
@@ -260,6 +277,10 @@ impl Body for ReceivedBody {
             Kind::Http1(body) => body.remaining().map_or_else(SizeHint::new, SizeHint::with_exact),
             Kind::Stored(body) if body.has_length => SizeHint::with_exact(body.data.len() as u64),
             Kind::Stored(_) | Kind::Converted(_) => SizeHint::new(),
+            Kind::Prefixed(body) => match body.rest.size_hint().exact() {
+                Some(rest) => SizeHint::with_exact(rest.saturating_add(body.start.len() as u64)),
+                None => SizeHint::new(),
+            },
             Kind::Http2(body) => body.remaining.map_or_else(SizeHint::new, SizeHint::with_exact),
         }
     }

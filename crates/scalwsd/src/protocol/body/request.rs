@@ -265,6 +265,24 @@ impl Remaining {
     }
 }
 
+/// What [`UnreadBody::peek`] does with a body above its limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Oversize {
+    /// It fails with [`BodyError::TooLarge`].
+    Reject,
+    /// It returns the bytes up to the limit.
+    Truncate,
+}
+
+/// The first bytes of a request body.
+#[derive(Debug)]
+pub struct BodyStart {
+    /// The bytes.
+    pub data: Bytes,
+    /// Whether they are the whole body.
+    pub is_complete: bool,
+}
+
 /// The part of a request body that has not been read. Dropping it drains it.
 #[derive(Debug, Default)]
 pub struct UnreadBody {
@@ -296,29 +314,50 @@ impl UnreadBody {
         self.incoming.as_ref().map_or(Some(0), |incoming| incoming.size_hint().exact())
     }
 
-    /// Returns the whole body, which remains available with its trailers.
+    /// Returns up to `max_bytes` of the body. All of it remains available, with its trailers.
     ///
     /// # Errors
-    /// Fails if the body is larger than `max_bytes`, cannot be read, or does not fit the quota of `account`.
-    pub async fn peek(&mut self, account: &Account, max_bytes: usize) -> Result<Bytes, BodyError> {
-        let Some(incoming) = &mut self.incoming else { return Ok(Bytes::new()) };
+    /// Fails if `oversize` rejects the body, or if it cannot be read or does not fit the quota of `account`.
+    pub async fn peek(
+        &mut self,
+        account: &Account,
+        max_bytes: usize,
+        oversize: Oversize,
+    ) -> Result<BodyStart, BodyError> {
+        let Some(incoming) = &mut self.incoming else { return Ok(BodyStart { data: Bytes::new(), is_complete: true }) };
         let declared = incoming.size_hint().exact();
-        if declared.is_some_and(|length| length > max_bytes as u64) {
+        if oversize == Oversize::Reject && declared.is_some_and(|length| length > max_bytes as u64) {
             return Err(BodyError::TooLarge);
         }
+
         self.awaits_continue = false;
         let mut buffer = MemoryBuffer::new(account.buffers.requests.share(&account.namespace), max_bytes);
         let mut trailers = None;
         while let Some(frame) = timeout(self.read_timeout, incoming.frame()).await.map_err(|_| BodyError::TimedOut)? {
-            match frame?.into_data() {
-                Ok(data) if buffer.len() + data.len() > max_bytes => return Err(BodyError::TooLarge),
-                Ok(data) => buffer.push(&data).then_some(()).ok_or_else(|| no_buffer_space(account))?,
-                Err(frame) => trailers = frame.into_trailers().ok(),
+            let mut data = match frame?.into_data() {
+                Ok(data) => data,
+                Err(frame) => {
+                    trailers = frame.into_trailers().ok();
+                    continue;
+                }
+            };
+            let excess = data.split_off(data.len().min(max_bytes - buffer.len()));
+            if !excess.is_empty() && oversize == Oversize::Reject {
+                return Err(BodyError::TooLarge);
+            }
+            if !buffer.push(&data) {
+                return Err(no_buffer_space(account));
+            }
+            if !excess.is_empty() {
+                let data = buffer.freeze();
+                *incoming = std::mem::take(incoming).after(excess).after(data.clone());
+                return Ok(BodyStart { data, is_complete: false });
             }
         }
+
         let data = buffer.freeze();
         *incoming = ReceivedBody::stored(data.clone(), trailers, declared.is_some());
-        Ok(data)
+        Ok(BodyStart { data, is_complete: true })
     }
 }
 

@@ -205,6 +205,12 @@ pub(crate) fn as_host(text: String) -> Option<HeaderValue> {
     text.try_into().ok()
 }
 
+/// Returns whether a message has the content type of gRPC, which that of gRPC-Web is not.
+pub(crate) fn has_grpc_type(headers: &HeaderMap) -> bool {
+    let suffix = headers.get(CONTENT_TYPE).and_then(|value| value.as_bytes().strip_prefix(b"application/grpc"));
+    matches!(suffix, Some([] | [b'+' | b';', ..]))
+}
+
 /// Returns the memory of one field in bytes, without its name.
 pub(crate) fn value_memory(value: &HeaderValue) -> u64 {
     const FIELD_OVERHEAD: u64 = 160;

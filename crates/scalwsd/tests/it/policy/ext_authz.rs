@@ -11,7 +11,7 @@ use crate::backend::{Backend, refusing, responding, scripted};
 use crate::client::{send, within};
 use crate::fixture::{policy, policy_name, pool, pool_name};
 
-fn ext_authz(settings: Value, response_headers: &[&str]) -> Value {
+pub(super) fn ext_authz(settings: Value, response_headers: &[&str]) -> Value {
     json!({"external": {
         "pool": pool_name("auth"),
         "target": [{"text": "/check"}, "target"],

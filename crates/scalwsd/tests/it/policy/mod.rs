@@ -6,6 +6,7 @@ mod cors;
 mod exemptions;
 mod ext_authz;
 mod external;
+mod firewall;
 mod headers;
 mod jwt;
 mod limits;

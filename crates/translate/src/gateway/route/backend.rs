@@ -174,7 +174,8 @@ impl<'a> Backends<'a> {
     }
 }
 
-fn find_port<'i>(
+/// Returns the port of a Service with this number. The error lists the ports that exist.
+pub(crate) fn find_port<'i>(
     name: &NamespacedName,
     info: &'i ServiceInfo,
     transport: Transport,
@@ -192,7 +193,7 @@ fn find_port<'i>(
 }
 
 /// Reads `appProtocol` (GEP-1911).
-fn protocol(
+pub(crate) fn protocol(
     name: &NamespacedName,
     port: &ServicePort,
     has_tls: bool,

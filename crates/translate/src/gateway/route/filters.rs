@@ -1,8 +1,7 @@
 //! The filters of a rule or backend become header changes, rewrites, redirects, mirrors and policies.
 
 use config::{
-    ExtAuthz, ExternalAuth, HeaderChanges, Mirror, PathRewrite, Piece, PolicyBody, Redirect, RedirectPath,
-    ShareChanges, Template, text,
+    ExtAuthz, ExternalAuth, HeaderChanges, Mirror, PathRewrite, PolicyBody, Redirect, RedirectPath, ShareChanges, text,
 };
 use gateway_types::{
     Cors, Filter, Header, HeaderModifier, LocalReference, PathModifier, RequestMirror, RequestRedirect,
@@ -12,6 +11,7 @@ use super::backend::{Backends, Traffic};
 use crate::gateway::problem::Problem;
 use crate::model::{Finding, SharedResources, reasons, shorten};
 use crate::objects::{FLEET_GROUP, NamespacedName, ObjectId, ObjectKind};
+use crate::references::ext_authz;
 use crate::references::policy::Policy;
 
 /// The effect of a list of filters.
@@ -282,16 +282,6 @@ fn cors(spec: &Cors) -> config::Cors {
     }
 }
 
-/// Reads an entry of `allowedResponseHeaders`, which forbids more names than a header modifier does (Gateway API 1.7.1).
-fn copied_header(name: &str) -> Result<String, String> {
-    let name = name.to_ascii_lowercase();
-    if ["authority", "proxy-authenticate", "proxy-authorization"].contains(&name.as_str()) {
-        return Err(format!("allowedResponseHeaders: the header {name:?} must not be copied; remove it"));
-    }
-    text::changeable_header(&name).map_err(|why| format!("allowedResponseHeaders: {why}"))?;
-    Ok(name)
-}
-
 /// Returns the settings without the pool.
 fn external_auth(spec: &gateway_types::ExternalAuth, request_headers: HeaderChanges) -> Result<ExternalAuth, String> {
     let http = spec.http.clone().unwrap_or_default();
@@ -302,40 +292,21 @@ fn external_auth(spec: &gateway_types::ExternalAuth, request_headers: HeaderChan
     };
     let allowed_headers: Vec<_> = allowed.iter().map(|name| name.to_ascii_lowercase()).collect();
     allowed_headers.iter().try_for_each(|name| text::header_name(name))?;
-    let mut target = Template::default();
-    // A trailing slash is kept. Services such as Authelia remove exactly the prefix and append the rest to the host
-    // name, so without the path's own slash the client would choose the host.
-    let prefix = http.path.trim_start_matches('/');
-    if !prefix.is_empty() {
-        let prefix = format!("/{prefix}");
-        text::sent_path(&prefix)?;
-        target.push(Piece::Text(prefix));
-    }
-    target.push(Piece::Target);
     let body_bytes = spec.forward_body.as_ref().map_or(0, |body| u32::try_from(body.max_size).unwrap_or(u32::MAX));
     Ok(ExternalAuth {
-        target,
+        target: ext_authz::target(&http.path)?,
         response_headers: http
             .allowed_response_headers
             .iter()
-            .map(|name| copied_header(name))
+            .map(|name| ext_authz::copied_header(name).map_err(|why| format!("allowedResponseHeaders: {why}")))
             .collect::<Result<_, _>>()?,
-        ext_authz: Some(ExtAuthz { grpc: spec.protocol == "GRPC", allowed_headers, body_bytes, request_headers }),
+        ext_authz: Some(ExtAuthz {
+            grpc: spec.protocol == "GRPC",
+            allowed_headers,
+            body_bytes,
+            partial_body: false,
+            request_headers,
+        }),
         ..ExternalAuth::default()
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::copied_header;
-
-    #[test]
-    fn no_control_header_can_be_copied_from_an_authorization_response() {
-        let names = "Content-Length Transfer-Encoding TE Connection Keep-Alive Upgrade Proxy-Connection Trailer \
-                     HTTP2-Settings Expect Host Authority :authority Proxy-Authenticate Proxy-Authorization";
-        for name in names.split(' ') {
-            assert!(copied_header(name).is_err(), "{name}");
-        }
-        assert_eq!(copied_header("Authorization").unwrap(), "authorization");
-    }
 }

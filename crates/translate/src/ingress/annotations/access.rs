@@ -195,6 +195,7 @@ fn external(reader: &mut Reader<'_>) -> Option<External> {
         response_headers: reader.take(&a::AUTH_RESPONSE_HEADERS).unwrap_or_default(),
         signin: reader.take(&a::AUTH_SIGNIN).map(|url| with_return_url(url, &parameter)),
         always_set_cookie: reader.on(&a::AUTH_ALWAYS_SET_COOKIE),
+        timeout_ms: None,
         ext_authz: None,
     };
     Some(External { server, auth, headers: reader.object(&a::AUTH_PROXY_SET_HEADERS) })

@@ -161,6 +161,9 @@ pub(crate) fn route_policy(rng: &mut Rng, namespace: &str, name: &str, created: 
         0 | 1 => json!({"allowSourceRanges": [rng.pick(&["10.0.0.0/8", "10.1.0.0/16"])]}),
         2 => json!({"basicAuth": {"secretName": own(rng)}}),
         3 => json!({"jwt": {"issuer": "i", "audiences": ["a"], "jwks": {"secretName": own(rng)}}}),
+        4 if created.is_multiple_of(3) => {
+            json!({"externalAuth": {"backendRef": {"namespace": "a", "name": "o0", "port": 80}}})
+        }
         4 => {
             let host = if created.is_multiple_of(2) { "sso.example" } else { "o0.a.svc" };
             json!({"externalAuth": {"url": format!("http://{host}/")}, "authRequestHeaders": {"remove": ["cookie"]}})

@@ -188,6 +188,12 @@ fn gateway_api(rng: &mut Rng) -> Vec<Value> {
         json!({"rules": [{"when": [{"path": {"prefix": ["/a/b"]}}], "respond": {"statusCode": 410}}]}),
         json!({"rules": [{"when": [{"methods": ["POST"]}], "redirect": {"url": "https://moved.test$request_uri"}}]}),
         json!({"maxBodyBytes": 8, "cors": cors}),
+        json!({"externalAuth": {
+            "backendRef": {"name": "auth", "port": SERVICE_PORT},
+            "allowedHeaders": ["tell-auth"],
+            "responseHeaders": ["x-user"],
+            "forwardBody": {"maxBytes": 8, "allowPartial": true},
+        }}),
     ];
     for name in ["shop/outer", "shop/inner"] {
         let mut spec = rng.pick(&policies).clone();
