@@ -56,6 +56,7 @@ fn policy(body: &mut PolicyBody) {
     if let Some(external) = external {
         external.target = Template::text("/");
         external.request_headers.clear();
+        external.cache.iter_mut().for_each(|cache| cache.key = Template::text("redacted"));
         external.ext_authz.iter_mut().for_each(|one| one.request_headers = HeaderChanges::default());
         external.secret_headers.iter_mut().for_each(blank);
     }

@@ -40,8 +40,8 @@ pub use body::listener::{
 };
 pub use body::oidc::{OIDC_PATH_PREFIX, Oidc};
 pub use body::policy::{
-    AuthExemption, AuthMethod, Authentication, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey,
-    Limits, PolicyBody, Rate, RequiredClaim, ResponseHeader, Satisfy,
+    AuthCache, AuthExemption, AuthMethod, Authentication, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt,
+    JwtIssuer, LimitKey, Limits, PolicyBody, Rate, RequiredClaim, ResponseHeader, Satisfy,
 };
 pub use body::pool::{BackendTls, MemberSource, OtherServers, PoolBody, Restriction, SubjectAltName, UpstreamProtocol};
 pub use body::route::{

@@ -189,9 +189,32 @@ pub struct ExternalAuth {
     /// The timeout of each subrequest in milliseconds, including its retries. Defaults to 30 s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u32>,
+    /// Reuses the service's responses. Not allowed with `extAuthz`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache: Option<Box<AuthCache>>,
     /// Uses the protocol of the Gateway API instead. `host`, `method`, `signin` and `alwaysSetCookie` then do not apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ext_authz: Option<ExtAuthz>,
+}
+
+/// Which responses of an authentication service each proxy reuses, and for how long.
+///
+/// A response is never reused if it has `Set-Cookie`, or if its `Cache-Control` forbids that.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct AuthCache {
+    /// Requests share a response if they agree in this, and in their scheme, host, method, expanded `target`,
+    /// `Authorization` and `Cookie`. A request for which it is empty does not use the cache.
+    pub key: Template,
+    /// Statuses, each with its lifetime in milliseconds. The first entry for a status applies.
+    pub lifetimes_ms: Vec<(u16, u64)>,
+}
+
+impl AuthCache {
+    /// Returns whether a status is a decision of the service, and not an error. Only these may be cached.
+    pub fn is_decision(status: u16) -> bool {
+        matches!(status, 200..=299 | 401 | 403)
+    }
 }
 
 /// External authorization as in the Gateway API's `ExternalAuth` filter (GEP-1494).

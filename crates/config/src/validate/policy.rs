@@ -8,7 +8,7 @@ use super::rules::check_rules;
 use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, KEPT_BODY_BYTES_MAX};
 use crate::text::{changeable_header, claim_name, header_name, header_value, is_token, sent_authority};
 use crate::{
-    Authentication, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, Oidc, PolicyBody, RequiredClaim,
+    AuthCache, Authentication, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, Oidc, PolicyBody, RequiredClaim,
 };
 
 pub(super) fn check_policy(policy: &PolicyBody) -> Checked {
@@ -85,16 +85,25 @@ fn check_external(external: &ExternalAuth) -> Checked {
     at_most("responseHeaders", external.response_headers.len(), HEADER_CHANGES_MAX)?;
     each("signin", &external.signin, check_url)?;
     must(external.timeout_ms != Some(0), "timeoutMs: must be at least 1")?;
+    each("cache", external.cache.as_deref(), check_cache)?;
     let Some(ext_authz) = &external.ext_authz else {
         return each("responseHeaders", &external.response_headers, |name| changeable_header(name));
     };
     // The proxy skips the names that it must not copy.
     each("responseHeaders", &external.response_headers, |name| header_name(name))?;
     must(external.pool.is_some(), "pool: required with extAuthz")?;
+    must(external.cache.is_none(), "cache: not allowed with extAuthz")?;
     at_most("extAuthz.allowedHeaders", ext_authz.allowed_headers.len(), HEADER_CHANGES_MAX)?;
     each("extAuthz.allowedHeaders", &ext_authz.allowed_headers, |name| header_name(name))?;
     each("extAuthz.requestHeaders", [&ext_authz.request_headers], check_headers)?;
     must(ext_authz.body_bytes <= KEPT_BODY_BYTES_MAX, "extAuthz.bodyBytes: must be at most 1 MiB")
+}
+
+fn check_cache(cache: &AuthCache) -> Checked {
+    each("key", [&cache.key], check_template)?;
+    each("lifetimesMs", &cache.lifetimes_ms, |(status, _)| {
+        must(AuthCache::is_decision(*status), "the status must be 2xx, 401 or 403")
+    })
 }
 
 fn check_limits(limits: &Limits, has_claims: bool) -> Checked {

@@ -246,6 +246,10 @@ impl<'a> Explainer<'a> {
         let denial = if external.ext_authz.is_some() { "its denial" } else { "a 403" };
         let mut detail = format!("calls {service}; {denial} is forwarded and a failure returns 500");
         detail.extend(external.timeout_ms.map(|ms| format!("; times out after {ms} ms")));
+        if let Some(cache) = &external.cache {
+            let lifetimes = cache.lifetimes_ms.iter().map(|(status, ms)| format!("{status} for {ms} ms"));
+            detail.push_str(&format!("; caches {}", Vec::from_iter(lifetimes).join(", ")));
+        }
         detail.extend(external.ext_authz.as_ref().map(|settings| format!("; {}", forwarded_body(settings))));
         self.record(Stage::Policy, "external auth", origin, detail);
         if let Some(pool) = pool.filter(|pool| pool.endpoints.is_empty()) {

@@ -27,7 +27,7 @@ pub use self::admission::Admission;
 use self::basic::{Basic, Verifiers};
 use self::cors::Cors;
 pub use self::denial::Denial;
-use self::external::External;
+use self::external::{External, ResponseStore};
 use self::header_changes::HeaderChanges;
 pub(crate) use self::header_changes::expand_headers;
 use self::jwt::{Jwt, KeyCaches};
@@ -82,6 +82,7 @@ impl Authenticator {
 pub struct Policies {
     live: BTreeMap<Name, Arc<Policy>>,
     counters: Arc<Counters>,
+    auth_responses: Arc<ResponseStore>,
     verifiers: Verifiers,
     key_caches: KeyCaches,
     metadata_caches: MetadataCaches,
@@ -122,7 +123,7 @@ impl Policies {
                     Authenticator::Oidc(oidc.into())
                 }
                 Authentication::External(auth) => {
-                    Authenticator::External(External::build(name, auth, pools, keys)?.into())
+                    Authenticator::External(External::build(name, auth, pools, keys, &self.auth_responses)?.into())
                 }
             });
         }

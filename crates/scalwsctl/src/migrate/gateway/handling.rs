@@ -259,9 +259,14 @@ impl Handler<'_> {
     fn record_access(&mut self, name: &PolicyName, body: &PolicyBody) {
         let Some(rules) = AccessRules::of(name, body) else { return };
         let mut body = rules.body().clone();
-        // An annotation and a RoutePolicy store the same subrequest headers in different fields.
-        body.external =
-            body.external.map(|auth| ExternalAuth { request_headers: Vec::new(), secret_headers: None, ..auth });
+        // An annotation and a RoutePolicy store the same subrequest headers in different fields. The loss of
+        // the cache is reported with its annotations.
+        body.external = body.external.map(|auth| ExternalAuth {
+            request_headers: Vec::new(),
+            secret_headers: None,
+            cache: None,
+            ..auth
+        });
         self.handling.access.push(body);
     }
 

@@ -167,7 +167,7 @@ fn every_flag_and_key_of_ingress_nginx_is_converted_harmless_or_fails() {
 
 #[test]
 fn every_annotation_of_ingress_nginx_is_supported_harmless_or_fails() {
-    let dispensable = "auth-cache-key auth-cache-duration connection-proxy-header proxy-ssl-ciphers ssl-ciphers \
+    let dispensable = "connection-proxy-header proxy-ssl-ciphers ssl-ciphers \
         upstream-hash-by-subset upstream-hash-by-subset-size";
     let [.., annotations] = real_names();
     for name in annotations {

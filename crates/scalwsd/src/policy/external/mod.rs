@@ -1,8 +1,10 @@
 //! Implements external authentication: a request is allowed only if a subrequest succeeds.
 
+mod cache;
 mod envoy;
 mod envoy_messages;
 mod ext_authz;
+mod response_store;
 
 use std::borrow::Cow;
 use std::fmt::{self, Display};
@@ -20,8 +22,11 @@ use http::{Method, Request, StatusCode};
 use router::subrequest::Purpose;
 use router::{Reason, RequestInfo};
 
+use self::cache::Cache;
+pub(super) use self::response_store::ResponseStore;
 use super::header_changes::read_file;
 use super::{AdmissionRequest, Denial};
+use crate::clock;
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
 use crate::resource::{Fault, Keys};
@@ -44,6 +49,7 @@ pub(super) struct External {
     pub(super) response_headers: Box<[HeaderName]>,
     signin: Option<UrlTemplate>,
     always_set_cookie: bool,
+    cache: Option<Box<Cache>>,
     ext_authz: Option<Box<(ExtAuthz, HeaderEdits)>>,
 }
 
@@ -108,6 +114,7 @@ impl External {
         auth: &ExternalAuth,
         pools: &Pools,
         keys: &Keys,
+        store: &Arc<ResponseStore>,
     ) -> Result<External, Fault> {
         let name = |text: &str| headers::parse_name(text).map_err(|why| Fault::invalid(format!("external: {why}")));
         let secret =
@@ -144,6 +151,7 @@ impl External {
                 .collect::<Result<_, _>>()?,
             signin: auth.signin.clone(),
             always_set_cookie: auth.always_set_cookie,
+            cache: auth.cache.as_ref().map(|settings| Box::new(Cache::new(policy, settings, store))),
             ext_authz: ext_authz.transpose().map_err(Fault::invalid)?,
         })
     }
@@ -175,14 +183,35 @@ impl External {
     /// Returns the headers of a response that admits the request.
     async fn call(&self, incoming: &AdmissionRequest<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
         let (pool, request) = self.subrequest(incoming, auth_output)?;
+        let (status, headers) = self.fetch(pool, request, &incoming.info).await?;
+        let cookies = headers.get_all(SET_COOKIE).iter();
+        auth_output.for_client.extend(cookies.map(|cookie| (SET_COOKIE, cookie.clone(), self.always_set_cookie)));
+        if !status.is_success() {
+            return Err(self.denial(status, &headers, &incoming.info));
+        }
+        Ok(headers)
+    }
+
+    /// Returns the response to a subrequest, from the cache or else from the service.
+    async fn fetch(
+        &self,
+        pool: &Pool,
+        request: Request<Bytes>,
+        info: &RequestInfo<'_>,
+    ) -> Result<(StatusCode, HeaderMap), Denial> {
+        let lookup = self.cache.as_ref().and_then(|cache| cache.lookup(info, &request));
+        // A key that exceeded the budget is incomplete.
+        info.budget.check()?;
+        if let Some(response) = lookup.as_ref().and_then(|lookup| lookup.get(clock::now_ms())) {
+            return Ok(response);
+        }
+
         let (response, body) = pool.send(request, self.timeout).await.map_err(failed)?.into_parts();
         body.discard(pool.budget());
-        let cookies = response.headers.get_all(SET_COOKIE).iter();
-        auth_output.for_client.extend(cookies.map(|cookie| (SET_COOKIE, cookie.clone(), self.always_set_cookie)));
-        if !response.status.is_success() {
-            return Err(self.denial(response.status, &response.headers, &incoming.info));
+        if let Some(lookup) = lookup {
+            lookup.insert(response.status, &response.headers, &self.response_headers, clock::now_ms());
         }
-        Ok(response.headers)
+        Ok((response.status, response.headers))
     }
 
     /// Returns the headers of a response that are copied to the backend request.

@@ -1,6 +1,7 @@
 //! Provides a host protected by a policy, and clients on different loopback addresses.
 
 mod access;
+mod auth_cache;
 mod basic;
 mod cors;
 mod exemptions;

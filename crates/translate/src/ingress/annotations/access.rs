@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use config::{
-    AuthExemption, ClientVerify, Cors, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template, UrlTemplate,
+    AuthCache, AuthExemption, ClientVerify, Cors, ExternalAuth, Limits, Network, Piece, Rate, Satisfy, Template,
+    UrlTemplate,
 };
 
-use super::grammar::Networks;
+use super::grammar::{Grammar, Lifetimes, Networks};
 use super::reader::Reader;
 use super::table::{self as a, Annotation};
 use crate::objects::{BadSetting, GlobalAuth, NamespacedName, ProxySettings, StringMap};
@@ -196,9 +197,24 @@ fn external(reader: &mut Reader<'_>) -> Option<External> {
         signin: reader.take(&a::AUTH_SIGNIN).map(|url| with_return_url(url, &parameter)),
         always_set_cookie: reader.on(&a::AUTH_ALWAYS_SET_COOKIE),
         timeout_ms: None,
+        cache: auth_cache(reader).map(Box::new),
         ext_authz: None,
     };
     Some(External { server, auth, headers: reader.object(&a::AUTH_PROXY_SET_HEADERS) })
+}
+
+fn auth_cache(reader: &mut Reader<'_>) -> Option<AuthCache> {
+    let duration = &a::AUTH_CACHE_DURATION;
+    if reader.has(duration) && !reader.has(&a::AUTH_CACHE_KEY) {
+        reader.ignore(duration, "requires auth-cache-key");
+    }
+    let key = reader.take(&a::AUTH_CACHE_KEY)?;
+
+    // The default may be longer than what an invalid value was meant to say.
+    let mut lifetimes_ms =
+        if reader.has(duration) { reader.take(duration)? } else { Lifetimes::read(duration.entry.default).ok()? };
+    lifetimes_ms.retain(|(status, _)| AuthCache::is_decision(*status));
+    Some(AuthCache { key, lifetimes_ms })
 }
 
 /// Adds the original URL as a query parameter, unless the sign-in URL already has that parameter.

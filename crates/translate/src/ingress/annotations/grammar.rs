@@ -96,6 +96,8 @@ classes! {
     Subject("DN", "a regular expression that begins with CN=", "CN=(alice|bob)(,|$)") -> String =
         |text| regex(text).and_then(|text| only(text.starts_with("CN="), text));
     Versions("VERSIONS", "TLSv1.2, TLSv1.3 or both", "TLSv1.3") -> TlsVersions = versions;
+    Lifetimes("TIMES", "comma-separated entries of status codes and a time in ms, s, m, h, d, w, M or y", "200 202 10m, 401 30s")
+        -> Vec<(u16, u64)> = |text| list(text, lifetimes).map(|entries| entries.concat());
     Conditions(
         "WORDS",
         "off, or any of error, timeout, invalid_header, non_idempotent and http_403, 404, 429, 500, 502, 503, 504",
@@ -188,6 +190,38 @@ fn size(text: &str) -> Read<u64> {
     let text = line(text)?;
     let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
     let factor = one_of(unit, [("", 1), ("b", 1), ("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30)])?;
+    digits.parse::<u64>().ok().and_then(|number| number.checked_mul(factor)).ok_or(Invalid::Syntax)
+}
+
+/// Parses the arguments of nginx's `proxy_cache_valid` into statuses, each with its time in milliseconds.
+fn lifetimes(text: &str) -> Read<Vec<(u16, u64)>> {
+    let words: Vec<_> = line(text)?.split_ascii_whitespace().collect();
+    let first_time = words.iter().position(|word| !word.bytes().all(|byte| byte.is_ascii_digit()));
+    let (statuses, times) = words.split_at(first_time.ok_or(Invalid::Syntax)?);
+
+    let mut total_ms: u64 = 0;
+    for time in times {
+        total_ms = total_ms.saturating_add(milliseconds(time)?);
+    }
+    let statuses = if statuses.is_empty() { &["200", "301", "302"] } else { statuses };
+    statuses.iter().map(|status| Ok((integer(status, 100, 599)?, total_ms))).collect()
+}
+
+/// Parses a number with one of the time units of nginx.
+fn milliseconds(text: &str) -> Read<u64> {
+    const DAY: u64 = 86_400_000;
+    let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let factor = match unit {
+        "ms" => 1,
+        "s" => 1_000,
+        "m" => 60_000,
+        "h" => 3_600_000,
+        "d" => DAY,
+        "w" => 7 * DAY,
+        "M" => 30 * DAY,
+        "y" => 365 * DAY,
+        _ => return Err(Invalid::Syntax),
+    };
     digits.parse::<u64>().ok().and_then(|number| number.checked_mul(factor)).ok_or(Invalid::Syntax)
 }
 

@@ -235,11 +235,16 @@ table! {
                  secrets", needs: "auth-url";
         AUTH_ALWAYS_SET_COOKIE = "auth-always-set-cookie": Bool, Refuse,
             meaning: "returns the authentication service's cookies with every status", default: "false", needs: "auth-url";
+        AUTH_CACHE_KEY = "auth-cache-key": CacheKey, Off,
+            meaning: "caches the authentication service's responses in each proxy, by this key", needs: "auth-url",
+            difference: "the key also covers the host, method, expanded auth-url, `Authorization` and `Cookie`; an \
+                 empty key is not cached";
+        AUTH_CACHE_DURATION = "auth-cache-duration": Lifetimes, Off,
+            meaning: "how long auth-cache-key caches each status; only 2xx, 401 and 403 can be cached",
+            default: "200 202 401 5m", needs: "auth-url";
         ENABLE_GLOBAL_AUTH = "enable-global-auth": Bool, Default,
             meaning: "applies the fleet's external authentication", default: "true",
             difference: "false takes effect only where the fleet owner allows it";
-        "auth-cache-key": Ignored, "authentication responses are not cached";
-        "auth-cache-duration": Ignored, "authentication responses are not cached";
         "auth-keepalive": Harmless, "connections to the authentication service are always reused";
         "auth-keepalive-requests": Harmless, "connections to the authentication service are always reused";
         "auth-keepalive-timeout": Harmless, "connections to the authentication service are always reused";

@@ -25,6 +25,7 @@ classes! {
     Target("TARGET", "a path, with or without query, or an http(s) URL, with variables", "/$2") -> Rewrite = rewrite;
     Path("CAP", "a path, with variables", "/app") -> Template = path;
     Key("VAR", "text without spaces, with variables", "$request_uri") -> Template = |text| template(line(text)?);
+    CacheKey("KEY", "text with variables, including $remote_user", "$remote_user$http_authorization") -> Template = cache_key;
     Authority("AUTHORITY", "host[:port], with $host, $http_host, $service_name, $service_port, $namespace, \
          $ingress_name", "app.internal")
         -> HostTemplate = HostTemplate::read;
@@ -127,6 +128,11 @@ fn pieces(mut text: &str, variable: impl Fn(&str) -> Option<Vec<Piece>>) -> Read
     }
     out.push(Piece::Text(text.to_owned()));
     if out.0.len() > PIECES_MAX { Err(Invalid::Reason("too many variables".to_owned())) } else { Ok(out) }
+}
+
+/// The user of Basic credentials stands for their whole header, which every cache key covers anyway.
+fn cache_key(text: &str) -> Read<Template> {
+    pieces(line(text)?, |name| variable(if name == "remote_user" { "http_authorization" } else { name }))
 }
 
 /// Parses a header value with variables.

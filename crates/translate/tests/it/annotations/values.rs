@@ -104,6 +104,8 @@ pub(crate) fn almost(entry: &Entry) -> &'static [&'static str] {
         "TARGET" => &["/$nosuch", "/a b", "/../$1", "/%zz", "/%00", "/${1", "https://$1.a.test/"],
         "CAP" => &["app", "https://a.test/", "//a.test"],
         "VAR" => &["$nosuch", "a b", "$"],
+        "KEY" => &["$nosuch", "$", "${host"],
+        "TIMES" => &["200", "5m 200", "200 5", "200 5min", "any 5m", "99 5m", "200 5m;", "200 99999999999999999999y"],
         "AUTHORITY" => &["$nosuch", "$http_x", "a.test/b", "a.test:x"],
         "PREFIX" => &["~^http://(.*)", "http://$host/"],
         "TO" => &["/$1/$2/"],
@@ -117,6 +119,7 @@ pub(crate) fn context(of: &Entry) -> Annotations {
     let needed: &[&str] = match of.name {
         "auth-type" | "auth-realm" | "auth-secret-type" => &["auth-secret"],
         "auth-signin-redirect-param" => &["auth-signin"],
+        "auth-cache-duration" => &["auth-cache-key"],
         "satisfy" => &["auth-secret", "allowlist-source-range"],
         "limit-burst-multiplier" | "limit-allowlist" | "limit-whitelist" => &["limit-rps"],
         "custom-http-errors" => &["default-backend"],
