@@ -65,7 +65,8 @@ pub(super) fn run(go: &Go, mode: Mode) -> Result<PathBuf> {
 pub(super) fn tool(go: &Go, program: Program) -> Result<()> {
     let sources = repository::root().join(FOLDER);
     let inputs = BuildInputs::of(&sources, &go.version, &[program])?;
-    let to = repository::cache().join(program.module).join(inputs.key()).join(program.path);
+    let module = Path::new(program.module).file_name().context("the module has no directory name")?;
+    let to = repository::cache().join(module).join(inputs.key()).join(program.path);
     if !to.is_file() {
         let mut command = Command::new(&go.program);
         command.current_dir(sources.join(program.module)).envs(ENVIRONMENT).args(&inputs.arguments);

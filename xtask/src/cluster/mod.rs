@@ -198,6 +198,12 @@ pub(crate) fn install_oidc_provider() -> Result<()> {
     command::succeed(npm)
 }
 
+/// Builds the example firewall and the source of its test requests, which only a nightly test needs.
+pub(crate) fn build_firewall() -> Result<()> {
+    let go = machine::go()?;
+    programs::FIREWALL.into_iter().try_for_each(|program| build::tool(&go, program))
+}
+
 /// Builds ingress-nginx and links its module, which has the template and the Lua code. Only a nightly test needs them.
 pub(crate) fn build_ingress_nginx() -> Result<()> {
     let go = machine::go()?;

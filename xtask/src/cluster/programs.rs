@@ -61,6 +61,12 @@ pub(super) const OTELCOL: Program = Program { module: "otelcol", ..program("otel
 pub(super) const OAUTH2_PROXY: Program =
     Program { module: "oauth2-proxy", ..program("oauth2-proxy", "github.com/oauth2-proxy/oauth2-proxy/v7") };
 
+/// The example firewall, and the program that prints the requests to test it with.
+pub(super) const FIREWALL: [Program; 2] = [
+    Program { module: "../../examples/firewall", ..program("firewall", "./") },
+    Program { module: "crs-requests", ..program("crs-requests", "./") },
+];
+
 /// The controller that `scalwsctl migrate verify` compares ScalWS with.
 pub(super) const INGRESS_NGINX: Program =
     Program { module: "ingress-nginx", ..program("ingress-nginx", "k8s.io/ingress-nginx/cmd/nginx") };

@@ -79,7 +79,7 @@ const UNSUPPORTED: &[(&str, Option<bool>, Compatibility, &str)] = &[
         "enable-modsecurity enable-owasp-modsecurity-crs plugins",
         Some(false),
         Refused,
-        "ModSecurity and Lua are not supported; put a web application firewall in front of the fleet",
+        "ModSecurity and Lua are not supported; run a firewall as a service that a RoutePolicy calls (docs/guides/firewall.md)",
     ),
     (
         "block-referers",

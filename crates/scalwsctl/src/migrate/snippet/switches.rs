@@ -76,7 +76,7 @@ const ALTERNATIVES: &[(&str, &str)] = &[
     ("proxy_ssl_*", "use the proxy-ssl-* annotations"),
     ("ssl_*", "use the auth-tls-* annotations or the fleet's tls settings"),
     ("root alias try_files index", "files are never served; use a backend"),
-    ("modsecurity*", "ModSecurity is not supported"),
+    ("modsecurity*", "ModSecurity is not supported; see docs/guides/firewall.md"),
 ];
 
 fn is_listed(names: &str, directive: &Directive) -> bool {

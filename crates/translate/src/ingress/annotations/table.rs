@@ -90,7 +90,7 @@ const fn bare(name: &'static str, treatment: Treatment, class: Option<Class>) ->
 macro_rules! table {
     ($($title:literal {
         $($constant:ident = $name:literal: $grammar:ty, $on_invalid:ident $(, $field:ident: $text:expr)*;)*
-        $($other:literal: $treatment:ident, $why:literal;)*
+        $($other:literal: $treatment:ident, $why:expr;)*
     })*) => {
         $($(pub(super) const $constant: Annotation<$grammar> = Annotation {
             entry: Entry { $($field: $text,)* ..bare($name, Treatment::Supported(OnInvalid::$on_invalid), Some(<$grammar>::CLASS)) },
@@ -106,6 +106,8 @@ macro_rules! table {
 }
 
 const TLS: &str = "backend-protocol HTTPS or GRPCS";
+const FIREWALL: &str =
+    "ModSecurity is not supported; run its rules in a service that a RoutePolicy calls (docs/guides/firewall.md)";
 const OWN: &str = "applies only to this Ingress, not to others with the same host or Service";
 
 table! {
@@ -435,12 +437,9 @@ table! {
             "nginx snippets are not supported; use a RoutePolicy, which `scalwsctl migrate --write` can generate";
         "stream-snippet": Snippet,
             "nginx snippets are not supported; use ssl-passthrough or a Service of type LoadBalancer";
-        "enable-modsecurity": Snippet, "ModSecurity is not supported; run a web application firewall in front of the \
-             fleet";
-        "enable-owasp-core-rules": Snippet,
-            "ModSecurity is not supported; run a web application firewall in front of the fleet";
-        "modsecurity-snippet": Snippet, "ModSecurity is not supported; run a web application firewall in front of the \
-             fleet";
+        "enable-modsecurity": Snippet, FIREWALL;
+        "enable-owasp-core-rules": Snippet, FIREWALL;
+        "modsecurity-snippet": Snippet, FIREWALL;
         "modsecurity-transaction-id": Harmless, "ModSecurity is not supported";
     }
     "Removed from ingress-nginx" {

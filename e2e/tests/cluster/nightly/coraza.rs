@@ -1,0 +1,226 @@
+//! The request tests of the OWASP Core Rule Set pass through the proxy and the firewall of `examples/firewall`.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::fs::File;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use e2e::cluster::built;
+use e2e::http_client::Connection;
+use e2e::machine::network::Network;
+use e2e::process::{ChildGuard, Options, TIMEOUT, tail};
+use e2e::shop::{Shop, ingress};
+use http::header::{CONTENT_TYPE, HOST};
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
+use serde_json::{Value, json};
+use testkit::until;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Runtime;
+use tokio::time::timeout;
+
+const MANIFESTS: &str = include_str!("../../../../examples/firewall/firewall.yaml");
+const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/firewall/rules.conf");
+const FIREWALL: &str = "192.0.2.1:9001";
+const BACKEND: &str = "192.0.2.2:8080";
+
+/// Coraza blocks these tests for something that the proxy removes, so the backend gets a request without it.
+const NORMALIZED: &[&str] = &[];
+
+/// One request of the rule set's tests.
+struct Case {
+    name: String,
+    request: Vec<u8>,
+    /// Whether Coraza blocks it when it is called directly.
+    is_blocked: bool,
+}
+
+fn cases(program: &Path) -> Result<Vec<Case>> {
+    let output = Command::new(program).arg(RULES).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let case = |line: &str| {
+        let case: Value = serde_json::from_str(line)?;
+        Ok(Case {
+            name: case["name"].as_str().context("no name")?.to_owned(),
+            request: STANDARD.decode(case["request"].as_str().context("no request")?)?,
+            is_blocked: case["blocked"] == true,
+        })
+    };
+    String::from_utf8(output.stdout)?.lines().map(case).collect()
+}
+
+/// Returns the example with its endpoints, a fleet that requires it, and Ingresses for gRPC and for all other hosts.
+fn manifests() -> String {
+    let slice = |namespace: &str, service: &str, port_name: &str, address: &str| {
+        let (ip, port) = address.split_once(':').expect("an address with a port");
+        format!(
+            "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\n\
+             metadata: {{name: {service}, namespace: {namespace}, labels: {{kubernetes.io/service-name: {service}}}}}\n\
+             ports: [{{name: {port_name}, port: {port}}}]\nendpoints: [{{addresses: [{ip}]}}]\n"
+        )
+    };
+    let service = "apiVersion: v1\nkind: Service\nmetadata: {name: app, namespace: shop}\nspec: {ports: [{name: http, port: 80}]}\n";
+    let settings = json!({"tenancy": {"requiredPolicies": [{"policy": "firewall/firewall", "domain": "*"}]}});
+    let fleet = format!(
+        "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {{name: default, namespace: scalws}}\n\
+         spec: {{workload: {{kind: Deployment, name: proxies}}, settings: {settings}}}\n"
+    );
+    let annotated = |name: &str, host: &str, annotation: &str| {
+        let metadata = format!("metadata: {{annotations: {{nginx.ingress.kubernetes.io/{annotation}}}, ");
+        ingress("shop", name, host, "app", 80).replacen("metadata: {", &metadata, 1)
+    };
+    [
+        MANIFESTS.to_owned(),
+        slice("firewall", "firewall", "grpc", FIREWALL),
+        service.to_owned(),
+        slice("shop", "app", "http", BACKEND),
+        fleet,
+        annotated("app", "localhost", "proxy-body-size: '0'"),
+        annotated("grpc", "grpc.test", "backend-protocol: GRPC"),
+    ]
+    .join("---\n")
+}
+
+/// Starts a backend that returns the length of the body, or at once for gRPC. Returns the count of its requests.
+async fn backend() -> Result<Arc<AtomicUsize>> {
+    let listener = TcpListener::bind(BACKEND).await?;
+    let requests = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&requests);
+    let service = service_fn(move |request: Request<Incoming>| {
+        counter.fetch_add(1, Ordering::SeqCst);
+        async move {
+            let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|value| value == "application/grpc");
+            let body = if is_grpc { None } else { request.into_body().collect().await.ok() };
+            let length = body.map_or(0, |body| body.to_bytes().len());
+            Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(length.to_string()))))
+        }
+    });
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let service = service.clone();
+            let builder = auto::Builder::new(TokioExecutor::new());
+            tokio::spawn(async move { builder.serve_connection(TokioIo::new(stream), service).await });
+        }
+    });
+    Ok(requests)
+}
+
+/// Sends a request as it is written, and returns the start of the status line unless the proxy waits for more.
+async fn status_line(port: u16, request: &[u8]) -> Result<Option<String>> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
+    // The proxy may respond and close before it has read everything.
+    let _refused = stream.write_all(request).await;
+    let mut line = [0; 12];
+    let read = timeout(TIMEOUT, stream.read_exact(&mut line)).await;
+    Ok(matches!(read, Ok(Ok(_))).then(|| String::from_utf8_lossy(&line).into_owned()))
+}
+
+async fn replay(port: u16, cases: &[Case], requests: &AtomicUsize) -> Result<()> {
+    let mut passed = BTreeSet::new();
+    let mut denied = 0;
+    let mut admitted = 0;
+    for case in cases {
+        let before = requests.load(Ordering::SeqCst);
+        let status = status_line(port, &case.request).await?;
+        let has_reached = requests.load(Ordering::SeqCst) > before;
+        if case.is_blocked && has_reached {
+            passed.insert(case.name.as_str());
+        }
+        if case.is_blocked == has_reached || status.is_none() || status.as_deref() == Some("HTTP/1.1 404") {
+            eprintln!(
+                "DEBUG {} {} {status:?} {:?}",
+                case.name,
+                case.is_blocked,
+                String::from_utf8_lossy(&case.request[..case.request.len().min(420)])
+            );
+        }
+        denied += usize::from(case.is_blocked && status.is_some_and(|line| line.ends_with("403")));
+        admitted += usize::from(!case.is_blocked && has_reached);
+    }
+
+    let blocked = cases.iter().filter(|case| case.is_blocked).count();
+    let allowed = cases.len() - blocked;
+    eprintln!("{denied} of {blocked} blocked requests got 403, and {admitted} of {allowed} others reached the backend");
+    assert_eq!(passed, NORMALIZED.iter().copied().collect(), "these blocked requests reached the backend");
+    // The proxy itself rejects some as malformed. A firewall that denied everything would fail here.
+    ensure!(blocked > 2_000 && denied * 10 > blocked * 9 && admitted * 10 > allowed * 9);
+    Ok(())
+}
+
+/// Uploads a file of 8 MiB after a field with this text. Returns the status.
+async fn upload(port: u16, comment: &str) -> Result<StatusCode> {
+    let file = "a".repeat(8 << 20);
+    let body = format!(
+        "--b\r\nContent-Disposition: form-data; name=\"comment\"\r\n\r\n{comment}\r\n\
+         --b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.png\"\r\n\r\n{file}\r\n--b--\r\n"
+    );
+    let length = body.len().to_string();
+    let request =
+        Request::post("/upload").header(HOST, "localhost").header(CONTENT_TYPE, "multipart/form-data; boundary=b");
+    let reply = Connection::open(port).await?.request(request.body(body.into())?).await?;
+    ensure!(!reply.status.is_success() || reply.body == length, "the backend got {:?} of {length} bytes", reply.body);
+    Ok(reply.status)
+}
+
+/// Starts a gRPC call, sends one message, and returns the status without ending the stream.
+async fn streaming_call(port: u16) -> Result<StatusCode> {
+    let stream = TokioIo::new(TcpStream::connect(("127.0.0.1", port)).await?);
+    let (mut client, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await?;
+    tokio::spawn(connection);
+    let body = Full::new(Bytes::from_static(&[0; 5])).with_trailers(std::future::pending());
+    let call = Request::post("http://grpc.test/shop.Chat/Talk").header(CONTENT_TYPE, "application/grpc");
+    Ok(timeout(TIMEOUT, client.send_request(call.body(body)?)).await??.status())
+}
+
+#[test]
+fn nothing_that_coraza_blocks_reaches_the_backend_and_uploads_and_streams_do() -> Result<()> {
+    let Some((firewall, crs_requests)) = built("firewall").zip(built("crs-requests")) else {
+        testkit::not_run("a real firewall", "missing: the firewall; `cargo xtask nightly cluster coraza` builds it");
+        return Ok(());
+    };
+    let Some(network) = Network::new(true) else {
+        testkit::not_run("a real firewall", "failed to create a network namespace; it needs root and iproute2");
+        return Ok(());
+    };
+    // Each loopback endpoint would get an echo server.
+    network.ip(&["route", "add", "local", "192.0.2.0/24", "dev", "lo"])?;
+    network.enter()?;
+    Runtime::new()?.block_on(protect(&firewall, &cases(&crs_requests)?))
+}
+
+async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
+    let shop = Shop::copy()?;
+    let directory = tempfile::tempdir()?;
+    let log = directory.path().join("log");
+    let mut command = Command::new(program);
+    command.args(["-listen", FIREWALL, "-rules", RULES]).stderr(File::create(&log)?);
+    let firewall = ChildGuard::spawn(&mut command)?;
+    until(TIMEOUT, "the firewall listens", || Ok(std::net::TcpStream::connect(FIREWALL).is_ok()))
+        .with_context(|| tail(&log, 40))?;
+
+    let requests = backend().await?;
+    shop.write("firewall.yaml", &manifests())?;
+    let up = shop.up(&Options { replicas: 1, ..Options::default() })?;
+    let port = up.file().http;
+
+    assert_eq!(upload(port, "holiday").await?, StatusCode::OK, "{}\n{}", tail(&log, 10), up.logs());
+    assert_eq!(upload(port, "<script>alert(1)</script>").await?, StatusCode::FORBIDDEN);
+    assert_eq!(streaming_call(port).await?, StatusCode::OK, "{}", tail(&log, 10));
+    replay(port, cases, &requests).await?;
+
+    drop(firewall);
+    assert_eq!(upload(port, "holiday").await?, StatusCode::INTERNAL_SERVER_ERROR, "the route must fail closed");
+    up.stop()
+}
