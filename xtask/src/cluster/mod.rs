@@ -3,6 +3,7 @@
 pub(crate) mod build;
 pub(crate) mod cert_manager;
 pub(crate) mod gateway_api;
+pub(crate) mod integrations;
 mod key;
 mod machine;
 mod programs;

@@ -77,6 +77,10 @@ pub(super) const STATUS_TOOLS: [Program; 2] = [
     Program { module: "status-tools", ..program("kstatus", "./kstatus") },
 ];
 
+/// Publishes the addresses of Ingresses in DNS.
+pub(super) const EXTERNAL_DNS: Program =
+    Program { module: "external-dns", ..program("external-dns", "sigs.k8s.io/external-dns") };
+
 /// How many of [`ALL`] are the control plane.
 const CONTROL_PLANE: usize = 3;
 

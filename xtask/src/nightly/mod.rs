@@ -207,6 +207,13 @@ fn tests(job: Job, filter: &[String], env: &[(&str, &str)]) -> Result<()> {
     {
         eprintln!("cluster: the test that needs gwctl and kstatus will fail: {why:#}");
     }
+    for (name, build) in cluster::integrations::BUILDS {
+        if tests.iter().any(|test| test.is_in_module(name))
+            && let Err(why) = build()
+        {
+            eprintln!("cluster: the tests in {name} will not run: {why:#}");
+        }
+    }
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     let env = [env, &[("SCALWS_NIGHTLY", "1")]].concat();
     let skipped = Runner { jobs, timeout: Duration::from_hours(1), env: &env }.run(&tests)?;

@@ -1,6 +1,7 @@
 //! This test runs the commands of the migration guides on a cluster with a node: conversion, trial, cut-over, rollback
 //! and clean-up.
 
+mod external_dns;
 mod nginx;
 mod verify;
 
