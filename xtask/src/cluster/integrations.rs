@@ -4,19 +4,30 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::machine::Go;
-use super::programs::EXTERNAL_DNS;
+use super::machine::{self, Go};
+use super::programs::{EXTERNAL_DNS, FLAGGER, Program};
 use super::{build, gateway_api};
-use crate::command;
+use crate::{command, repository};
 
 /// Builds a program and links it into `target/cluster`.
 type Build = fn() -> Result<()>;
 
 /// The name of each test module, and the build of the program that it needs.
-pub(crate) const BUILDS: [(&str, Build); 1] = [("external_dns", external_dns)];
+pub(crate) const BUILDS: [(&str, Build); 2] = [("external_dns", external_dns), ("flagger", flagger)];
 
 fn external_dns() -> Result<()> {
     build::tool(&newer_go()?, EXTERNAL_DNS)
+}
+
+fn flagger() -> Result<()> {
+    build_with_crds(&machine::go()?, FLAGGER, "artifacts/flagger/crd.yaml")
+}
+
+/// Builds `program`, and links the path `crds` of its module as `PROGRAM-crds`.
+fn build_with_crds(go: &Go, program: Program, crds: &str) -> Result<()> {
+    build::tool(go, program)?;
+    let module = build::module_directory(go, program, program.package)?;
+    build::link(&repository::target().join("cluster"), &format!("{}-crds", program.path), &module.join(crds))
 }
 
 /// Returns the toolchain for modules that need a newer Go than the cluster does.

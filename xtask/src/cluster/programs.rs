@@ -81,6 +81,10 @@ pub(super) const STATUS_TOOLS: [Program; 2] = [
 pub(super) const EXTERNAL_DNS: Program =
     Program { module: "external-dns", ..program("external-dns", "sigs.k8s.io/external-dns") };
 
+/// Runs canary releases of a Deployment.
+pub(super) const FLAGGER: Program =
+    Program { module: "flagger", ..program("flagger", "github.com/fluxcd/flagger/cmd/flagger") };
+
 /// How many of [`ALL`] are the control plane.
 const CONTROL_PLANE: usize = 3;
 

@@ -5,7 +5,7 @@ mod forgery;
 mod nightly;
 mod outages;
 mod page;
-mod prometheus;
+pub(crate) mod prometheus;
 mod queries;
 
 use std::process::Command;
@@ -13,7 +13,7 @@ use std::process::Command;
 use testkit::not_run;
 
 /// Returns whether a tool is installed, and otherwise reports `what` as not run.
-fn has(program: &str, what: &str) -> bool {
+pub(crate) fn has(program: &str, what: &str) -> bool {
     let started = Command::new(program).arg("--version").output();
     started.inspect_err(|error| not_run(what, &format!("{program}: {error}"))).is_ok()
 }

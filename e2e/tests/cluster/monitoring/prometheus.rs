@@ -62,6 +62,11 @@ impl Prometheus {
         Ok(prometheus)
     }
 
+    /// Returns the base URL, without a trailing slash.
+    pub(crate) fn url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.port)
+    }
+
     /// Returns the `data` field of an endpoint under `/api/v1/`.
     pub(crate) fn ask(&self, resource: &str) -> Result<Value> {
         let reply = self.runtime.block_on(get(self.port, "localhost", &format!("/api/v1/{resource}")))?;

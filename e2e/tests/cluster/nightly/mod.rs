@@ -1,6 +1,7 @@
 //! These tests run only in `cargo xtask nightly`.
 
 mod authelia;
+mod canary_releases;
 mod coraza;
 mod fault_pairs;
 mod migration;
