@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::machine::{self, Go};
-use super::programs::{EXTERNAL_DNS, FLAGGER, Program};
+use super::programs::{ARGO_ROLLOUTS, EXTERNAL_DNS, FLAGGER, Program};
 use super::{build, gateway_api};
 use crate::{command, repository};
 
@@ -13,7 +13,8 @@ use crate::{command, repository};
 type Build = fn() -> Result<()>;
 
 /// The name of each test module, and the build of the program that it needs.
-pub(crate) const BUILDS: [(&str, Build); 2] = [("external_dns", external_dns), ("flagger", flagger)];
+pub(crate) const BUILDS: [(&str, Build); 3] =
+    [("external_dns", external_dns), ("flagger", flagger), ("argo_rollouts", argo_rollouts)];
 
 fn external_dns() -> Result<()> {
     build::tool(&newer_go()?, EXTERNAL_DNS)
@@ -21,6 +22,10 @@ fn external_dns() -> Result<()> {
 
 fn flagger() -> Result<()> {
     build_with_crds(&machine::go()?, FLAGGER, "artifacts/flagger/crd.yaml")
+}
+
+fn argo_rollouts() -> Result<()> {
+    build_with_crds(&newer_go()?, ARGO_ROLLOUTS, "manifests/crds")
 }
 
 /// Builds `program`, and links the path `crds` of its module as `PROGRAM-crds`.

@@ -85,6 +85,12 @@ pub(super) const EXTERNAL_DNS: Program =
 pub(super) const FLAGGER: Program =
     Program { module: "flagger", ..program("flagger", "github.com/fluxcd/flagger/cmd/flagger") };
 
+/// Runs canary releases of a Rollout.
+pub(super) const ARGO_ROLLOUTS: Program = Program {
+    module: "argo-rollouts",
+    ..program("argo-rollouts", "github.com/argoproj/argo-rollouts/cmd/rollouts-controller")
+};
+
 /// How many of [`ALL`] are the control plane.
 const CONTROL_PLANE: usize = 3;
 
