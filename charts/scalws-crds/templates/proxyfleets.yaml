@@ -2630,6 +2630,15 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              backendAddress:
+                description: >-
+                  Sends HTTP requests to the Endpoints (the default) or the ClusterIP of a
+                  Service, as service meshes need. Headless Services and those with forbidden endpoints
+                  always use their endpoints. The most specific level wins.
+                enum:
+                - Endpoints
+                - ClusterIP
+                type: string
               backendProxyProtocol:
                 description: >-
                   Starts each TCP connection to the backend with a PROXY protocol header of this
@@ -2737,20 +2746,133 @@ spec:
                 items:
                   type: string
                 type: array
-              externalAuth:
-                description: Asks a service whether to admit each request, as the annotation auth-url does.
+              ejectAfterErrors:
+                description: >-
+                  Ejects an endpoint after this many consecutive 5xx responses, which clients may
+                  be able to provoke. At most a third of the endpoints are ejected. 0 turns this
+                  off. The most specific level wins.
+                format: uint8
+                maximum: 255
+                minimum: 0
+                type: integer
+              errorPages:
+                description: >-
+                  Replaces the error responses of the backend, and those for its failures, with
+                  pages of the same status. Denials and redirects are never replaced. The most
+                  specific level wins.
                 properties:
+                  backendRef:
+                    description: The Service that serves the pages. Required unless statusCodes is empty.
+                    properties:
+                      name:
+                        description: The name of the Service.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      port:
+                        description: The port of the Service.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                    required:
+                    - name
+                    - port
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  statusCodes:
+                    description: The statuses that get a page. An empty list turns error pages off.
+                    items:
+                      format: int32
+                      maximum: 599
+                      minimum: 400
+                      type: integer
+                    maxItems: 32
+                    type: array
+                required:
+                - statusCodes
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              externalAuth:
+                description: >-
+                  Asks a service whether to admit each request, such as a login service or a web
+                  application firewall.
+                properties:
+                  allowedHeaders:
+                    description: >-
+                      With backendRef, the client's headers that the service gets. HTTP always adds
+                      Authorization, and GRPC sends all headers if the list is empty.
+                    items:
+                      type: string
+                    maxItems: 64
+                    type: array
                   alwaysSetCookie:
                     description: >-
-                      Passes the service's Set-Cookie to the client for every status, not only below
-                      400.
+                      With url, passes the service's Set-Cookie to the client for every status, not
+                      only below 400.
                     type: boolean
+                  backendRef:
+                    description: "A Service that is called as for the ExternalAuth filter of the Gateway API. It requires satisfy: All."
+                    properties:
+                      name:
+                        description: The name of the Service.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      namespace:
+                        description: >-
+                          Defaults to the namespace of the policy. Another namespace needs a
+                          ReferenceGrant.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      port:
+                        description: The port of the Service.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                    required:
+                    - name
+                    - port
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  forwardBody:
+                    description: With backendRef, sends the request body to the service.
+                    properties:
+                      allowPartial:
+                        description: >-
+                          Sends only the first maxBytes of a larger body, and no body of a gRPC call. The
+                          rest is not inspected, so a client can hide an attack behind padding.
+                        type: boolean
+                      maxBytes:
+                        description: A larger body gets 413, unless allowPartial is set.
+                        format: int32
+                        maximum: 1048576
+                        minimum: 1
+                        type: integer
+                    required:
+                    - maxBytes
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   method:
-                    description: The method of the authentication request. Defaults to GET.
+                    description: With url, the method of the authentication request. Defaults to GET.
                     enum:
                     - GET
                     - HEAD
                     - POST
+                    type: string
+                  path:
+                    description: With backendRef and HTTP, a prefix for the path of the request.
+                    maxLength: 1024
+                    type: string
+                  protocol:
+                    description: >-
+                      With backendRef, HTTP (the default) or GRPC, which is Envoy's ext_authz
+                      protocol.
+                    enum:
+                    - HTTP
+                    - GRPC
                     type: string
                   responseHeaders:
                     description: >-
@@ -2764,15 +2886,23 @@ spec:
                     description: The query parameter of signinURL that gets the original URL. Defaults to rd.
                     type: string
                   signinURL:
-                    description: Where clients are redirected when the service returns 401.
+                    description: With url, where clients are redirected when the service returns 401.
                     type: string
+                  timeoutMilliseconds:
+                    description: >-
+                      How long the proxy waits for the service before it returns 500. Defaults to
+                      30000.
+                    format: int32
+                    maximum: 60000
+                    minimum: 1
+                    type: integer
                   url:
-                    description: The HTTP or HTTPS URL of the service. Its path and query may have variables.
+                    description: >-
+                      The HTTP or HTTPS URL of a service that is called as for the annotation
+                      auth-url. Its path and query may have variables.
                     maxLength: 4096
                     minLength: 1
                     type: string
-                required:
-                - url
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               jwt:
@@ -2784,7 +2914,9 @@ spec:
                       description: An issuer of tokens.
                       properties:
                         audiences:
-                          description: The aud claim must contain one of these.
+                          description: >-
+                            The aud claim must contain one of these. Required unless skipAudienceCheck is
+                            set.
                           items:
                             type: string
                           maxItems: 16
@@ -2808,16 +2940,22 @@ spec:
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        skipAudienceCheck:
+                          description: >-
+                            Accepts every token of this issuer, even one that was issued for another
+                            service.
+                          type: boolean
                       required:
                       - issuer
-                      - audiences
                       - jwks
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     maxItems: 7
                     type: array
                   audiences:
-                    description: The aud claim must contain one of these.
+                    description: >-
+                      The aud claim must contain one of these. Required unless skipAudienceCheck is
+                      set.
                     items:
                       type: string
                     maxItems: 16
@@ -2896,19 +3034,24 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     maxItems: 32
                     type: array
+                  skipAudienceCheck:
+                    description: >-
+                      Accepts every token of this issuer, even one that was issued for another
+                      service.
+                    type: boolean
                 required:
                 - issuer
-                - audiences
                 - jwks
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               limits:
-                description: Limits per client and proxy.
+                description: Rate and concurrency limits, by default per client and proxy.
                 properties:
+                  allClients:
+                    description: Counts the requests of all clients together, instead of those of each address.
+                    type: boolean
                   byClaim:
-                    description: >-
-                      Counts by this claim of the token that jwt has validated, instead of the
-                      address.
+                    description: Counts by this claim, which jwt or oidc has validated, instead of the address.
                     maxLength: 256
                     minLength: 1
                     type: string
@@ -3013,6 +3156,99 @@ spec:
                 maximum: 1125899906842624
                 minimum: 0
                 type: integer
+              oidc:
+                description: >-
+                  Requires a login with an OpenID Connect provider. The session is an encrypted
+                  cookie.
+                properties:
+                  claimsToHeaders:
+                    description: >-
+                      The claims of the ID token that are passed to the backend as headers. Clients
+                      cannot set these headers.
+                    items:
+                      description: A claim and the header that carries it.
+                      properties:
+                        claim:
+                          description: >-
+                            The name of the claim. Dots separate the names of nested objects, as in
+                            realm_access.roles.
+                          type: string
+                        header:
+                          description: The name of the header.
+                          type: string
+                      required:
+                      - claim
+                      - header
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 32
+                    type: array
+                  clientID:
+                    description: The ID under which the application is registered with the provider.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                  clientSecretName:
+                    description: >-
+                      A Secret in the namespace of the policy, with the keys client-secret and
+                      cookie-key (at least 32 random bytes). If it has ca.crt, the provider is verified with
+                      that instead of the system CAs.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  issuer:
+                    description: >-
+                      The HTTPS URL of the provider, exactly as in the issuer field of its
+                      /.well-known/openid-configuration.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  requiredClaims:
+                    description: A user gets 403 unless the ID token had all of these claims.
+                    items:
+                      description: A claim that a token must have.
+                      properties:
+                        claim:
+                          description: >-
+                            The name of the claim. Dots separate the names of nested objects, as in
+                            realm_access.roles.
+                          type: string
+                        values:
+                          description: >-
+                            The claim must be one of these, or be a list that contains one. The claims
+                            scope and scp are split at spaces.
+                          items:
+                            type: string
+                          maxItems: 64
+                          minItems: 1
+                          type: array
+                      required:
+                      - claim
+                      - values
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 32
+                    type: array
+                  scopes:
+                    description: The scopes to request besides openid, such as email and groups.
+                    items:
+                      type: string
+                    maxItems: 16
+                    type: array
+                  sessionLifetimeSeconds:
+                    description: >-
+                      How long a session lasts after the login, in seconds. Defaults to 28800, which
+                      is 8 hours.
+                    format: int32
+                    maximum: 2592000
+                    minimum: 1
+                    type: integer
+                required:
+                - issuer
+                - clientID
+                - clientSecretName
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               requestHeaders:
                 description: Changes to the headers that are sent to the backend.
                 properties:
@@ -3292,12 +3528,21 @@ spec:
                 type: array
               satisfy:
                 description: >-
-                  Whether All (the default) or Any of allowSourceRanges, basicAuth, jwt and
+                  Whether All (the default) or Any of allowSourceRanges, basicAuth, jwt, oidc and
                   externalAuth of this policy must pass.
                 enum:
                 - All
                 - Any
                 type: string
+              slowStartSeconds:
+                description: >-
+                  The time over which the share of a new endpoint grows from a tenth to a full
+                  one. Hashing and session affinity ignore it. 0 turns it off. The most specific
+                  level wins.
+                format: int32
+                maximum: 3600
+                minimum: 0
+                type: integer
               targetRefs:
                 description: >-
                   The Gateway API objects in this namespace that the policy applies to. They lose

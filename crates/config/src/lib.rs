@@ -29,6 +29,7 @@ pub use validate::rules::check_rules;
 
 pub use body::challenge::{ACME_CHALLENGE_PATH, ChallengeBody};
 pub use body::changes::{HeaderChanges, PathRewrite};
+pub use body::claims::RequiredClaim;
 pub use body::forwarding::{
     Affinity, BODY_BYTES_DEFAULT, Balancing, Canary, CanaryHeader, CanaryRule, ErrorPages, ForwardOptions, Mirror,
     Replace, Retry, SameSite, ShareChanges,
@@ -41,7 +42,7 @@ pub use body::listener::{
 pub use body::oidc::{OIDC_PATH_PREFIX, Oidc};
 pub use body::policy::{
     AuthCache, AuthExemption, AuthMethod, Authentication, BasicAuth, Cors, ExtAuthz, ExternalAuth, Jwks, Jwt,
-    JwtIssuer, LimitKey, Limits, PolicyBody, Rate, RequiredClaim, ResponseHeader, Satisfy,
+    JwtIssuer, LimitKey, Limits, PolicyBody, Rate, ResponseHeader, Satisfy,
 };
 pub use body::pool::{BackendTls, MemberSource, OtherServers, PoolBody, Restriction, SubjectAltName, UpstreamProtocol};
 pub use body::route::{

@@ -1,11 +1,11 @@
-//! Builds the controllers that users run beside ScalWS, which only nightly tests need.
+//! Builds the programs that users run beside ScalWS, which only nightly tests need.
 
 use std::path::Path;
 
 use anyhow::Result;
 
 use super::machine::{self, Go};
-use super::programs::{ARGO_ROLLOUTS, EXTERNAL_DNS, FLAGGER, Program};
+use super::programs::{ARGO_ROLLOUTS, EXTERNAL_DNS, FIREWALL, FLAGGER, Program};
 use super::{build, gateway_api};
 use crate::{command, repository};
 
@@ -13,8 +13,25 @@ use crate::{command, repository};
 type Build = fn() -> Result<()>;
 
 /// The name of each test module, and the build of the program that it needs.
-pub(crate) const BUILDS: [(&str, Build); 3] =
-    [("external_dns", external_dns), ("flagger", flagger), ("argo_rollouts", argo_rollouts)];
+pub(crate) const BUILDS: [(&str, Build); 5] = [
+    ("oidc_provider", oidc_provider),
+    ("coraza", firewall),
+    ("external_dns", external_dns),
+    ("flagger", flagger),
+    ("argo_rollouts", argo_rollouts),
+];
+
+fn oidc_provider() -> Result<()> {
+    let mut npm = command::program_at_root("npm", ["install", "--ignore-scripts", "--no-audit", "--no-fund"]);
+    npm.arg("--prefix").arg(repository::target().join("cluster/oidc-provider")).arg("oidc-provider@9.16.1");
+    command::succeed(npm)
+}
+
+/// Builds the example firewall and the source of its test requests.
+fn firewall() -> Result<()> {
+    let go = machine::go()?;
+    FIREWALL.into_iter().try_for_each(|program| build::tool(&go, program))
+}
 
 fn external_dns() -> Result<()> {
     build::tool(&newer_go()?, EXTERNAL_DNS)

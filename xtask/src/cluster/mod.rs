@@ -15,7 +15,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 
 use self::programs::{INGRESS_NGINX, Mode, PEBBLE};
-use crate::{binaries, command, python, repository};
+use crate::{binaries, python, repository};
 
 /// The end of every subcommand's help.
 const CODES: &str = "Exit codes: 0 done, 1 failed or a prerequisite is missing, 2 invalid arguments.";
@@ -190,19 +190,6 @@ pub(crate) fn build_otelcol() -> Result<()> {
 /// Builds oauth2-proxy, which only a nightly test needs.
 pub(crate) fn build_oauth2_proxy() -> Result<()> {
     build::tool(&machine::go()?, programs::OAUTH2_PROXY)
-}
-
-/// Installs npm's oidc-provider, which only a nightly test needs.
-pub(crate) fn install_oidc_provider() -> Result<()> {
-    let mut npm = command::program_at_root("npm", ["install", "--ignore-scripts", "--no-audit", "--no-fund"]);
-    npm.arg("--prefix").arg(repository::target().join("cluster/oidc-provider")).arg("oidc-provider@9.16.1");
-    command::succeed(npm)
-}
-
-/// Builds the example firewall and the source of its test requests, which only a nightly test needs.
-pub(crate) fn build_firewall() -> Result<()> {
-    let go = machine::go()?;
-    programs::FIREWALL.into_iter().try_for_each(|program| build::tool(&go, program))
 }
 
 /// Builds ingress-nginx and links its module, which has the template and the Lua code. Only a nightly test needs them.

@@ -187,16 +187,6 @@ fn tests(job: Job, filter: &[String], env: &[(&str, &str)]) -> Result<()> {
     {
         eprintln!("cluster: the test that needs oauth2-proxy will not run: {why:#}");
     }
-    if tests.iter().any(|test| test.matches(&["oidc_provider"]))
-        && let Err(why) = cluster::install_oidc_provider()
-    {
-        eprintln!("cluster: the test that needs oidc-provider will not run: {why:#}");
-    }
-    if tests.iter().any(|test| test.matches(&["coraza"]))
-        && let Err(why) = cluster::build_firewall()
-    {
-        eprintln!("cluster: the test that needs the example firewall will not run: {why:#}");
-    }
     if tests.iter().any(|test| test.matches(&["real_ingress_nginx"]))
         && let Err(why) = cluster::build_ingress_nginx()
     {

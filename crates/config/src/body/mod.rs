@@ -2,6 +2,7 @@
 
 pub(crate) mod challenge;
 pub(crate) mod changes;
+pub(crate) mod claims;
 pub(crate) mod forwarding;
 pub(crate) mod host;
 pub(crate) mod listener;

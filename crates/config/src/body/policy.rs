@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::challenge::is_challenge_path;
 use super::is_default;
-use crate::{HeaderChanges, Network, Oidc, PoolName, Rule, SecretDigest, Template, UrlTemplate};
+use crate::{HeaderChanges, Network, Oidc, PoolName, RequiredClaim, Rule, SecretDigest, Template, UrlTemplate};
 
 /// The checks that a request must pass. Routes that reference the same policy share its counters.
 ///
@@ -385,16 +385,6 @@ pub struct JwtIssuer {
     pub skip_audience_check: bool,
     /// The public keys.
     pub keys: Jwks,
-}
-
-/// A claim that a token must have.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct RequiredClaim {
-    /// The name. Dots separate the names of nested objects.
-    pub claim: String,
-    /// The claim must be or contain one of these.
-    pub values: BTreeSet<String>,
 }
 
 /// The source of a JSON Web Key Set (RFC 7517 section 5).

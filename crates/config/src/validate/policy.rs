@@ -8,7 +8,8 @@ use super::rules::check_rules;
 use crate::limits::{HEADER_CHANGES_MAX, HEADER_VALUE_BYTES_MAX, KEPT_BODY_BYTES_MAX};
 use crate::text::{changeable_header, claim_name, header_name, header_value, is_token, sent_authority};
 use crate::{
-    AuthCache, Authentication, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, Oidc, PolicyBody, RequiredClaim,
+    AuthCache, Authentication, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, Oidc, PolicyBody,
+    RequiredClaim,
 };
 
 pub(super) fn check_policy(policy: &PolicyBody) -> Checked {

@@ -82,7 +82,7 @@ fn has_builtin_flagger_check(spec: &Value) -> bool {
         "" => spec["ingressRef"].is_object(),
         provider => provider == "nginx",
     };
-    let is_builtin =
-        |metric: &Value| FLAGGER_CHECKS.contains(&text(&metric["name"])) && metric["templateRef"].is_null();
+    // Flagger runs the built-in query for these names even if the metric has a `templateRef`.
+    let is_builtin = |metric: &Value| FLAGGER_CHECKS.contains(&text(&metric["name"]));
     is_nginx && list(&spec["analysis"]["metrics"]).iter().any(is_builtin)
 }

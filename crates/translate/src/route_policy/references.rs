@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::compile::{ISSUERS_MAX, ReferencedFiles};
 use super::external_auth;
-use crate::references::grant::GrantView;
 use super::oidc::OidcFiles;
 use crate::gateway::problem::Problem;
 use crate::ingress::annotations::policy_values;
@@ -13,6 +12,7 @@ use crate::ingress::resolve::MISSING;
 use crate::model::{Finding, SecretFile, SharedResources, reasons, shorten};
 use crate::objects::{NamespacedName, PolicyJwks, PolicyUsersFormat, RoutePolicySpec, Secret};
 use crate::references::forward_settings::ErrorBackend;
+use crate::references::grant::GrantView;
 use crate::references::pool::{self, Server};
 use crate::references::{default_target, files};
 

@@ -458,7 +458,8 @@ fn objects_that_query_the_metrics_of_ingress_nginx_need_a_decision() {
         ("Canary", canary("nginx", builtin.clone()), true),
         ("Canary", canary("", builtin.clone()), true),
         ("Canary", canary("skipper", builtin), false),
-        ("Canary", canary("nginx", json!({"name": "request-duration", "templateRef": {"name": "own"}})), false),
+        ("Canary", canary("nginx", json!({"name": "request-duration", "templateRef": {"name": "own"}})), true),
+        ("Canary", canary("nginx", json!({"name": "latency", "templateRef": {"name": "own"}})), false),
     ] {
         let user = json!({"kind": kind, "metadata": {"namespace": "b", "name": "x"}, "spec": spec});
         let inventory = inventory(&[one(&[]), user]);

@@ -124,14 +124,14 @@ impl Oidc {
         Ok(Callback { code, state, target })
     }
 
-    /// Redeems the code, and returns the redirect that sets the session cookie.
+    /// Exchanges the code, and returns the redirect that sets the session cookie.
     pub(in crate::policy) async fn finish_login(
         &self,
         info: &RequestInfo<'_>,
         Callback { code, state, target }: Callback,
     ) -> Result<Denial, Denial> {
         let redirect_uri = own_url(info, &self.callback_path);
-        let claims = self.provider.redeem(&code, &redirect_uri, &self.code_verifier(&state)).await?;
+        let claims = self.provider.exchange_code(&code, &redirect_uri, &self.code_verifier(&state)).await?;
         self.check_id_token(&claims, &state)?;
 
         let issued = unix_seconds();

@@ -1,4 +1,4 @@
-//! Discovers the endpoints of an OpenID provider (OpenID Connect Discovery), and redeems authorization codes.
+//! Discovers the endpoints of an OpenID provider (OpenID Connect Discovery), and exchanges authorization codes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -177,7 +177,7 @@ impl Provider {
     }
 
     /// Exchanges a code for an ID token (RFC 6749 section 4.1.3), and returns the claims of that if it is valid.
-    pub(super) async fn redeem(&self, code: &str, redirect_uri: &str, verifier: &str) -> Result<Claims, Denial> {
+    pub(super) async fn exchange_code(&self, code: &str, redirect_uri: &str, verifier: &str) -> Result<Claims, Denial> {
         #[derive(Default, Deserialize)]
         struct TokenResponse {
             id_token: Option<String>,

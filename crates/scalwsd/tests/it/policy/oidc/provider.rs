@@ -136,14 +136,16 @@ async fn respond(state: &Mutex<State>, request: Request<Incoming>) -> Result<Res
         (Some(status), _) => (status, Value::Null),
         (None, "/.well-known/openid-configuration") => (200, state.metadata.clone()),
         (None, "/keys") => (200, state.key_set()),
-        (None, "/token") => state.redeem(head.headers.get("authorization").map(|it| it.to_str().unwrap()), &form),
+        (None, "/token") => {
+            state.exchange_code(head.headers.get("authorization").map(|it| it.to_str().unwrap()), &form)
+        }
         (None, _) => (404, Value::Null),
     };
     Ok(Response::builder().status(status).body(body.to_string().into()).unwrap())
 }
 
 impl State {
-    fn redeem(&mut self, authorization: Option<&str>, form: &Parameters) -> (u16, Value) {
+    fn exchange_code(&mut self, authorization: Option<&str>, form: &Parameters) -> (u16, Value) {
         let is_authenticated =
             if self.metadata["token_endpoint_auth_methods_supported"] == json!(["client_secret_post"]) {
                 authorization.is_none() && form.get("client_secret").is_some_and(|secret| secret == CLIENT_SECRET)
