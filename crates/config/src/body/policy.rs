@@ -1,7 +1,5 @@
 //! Defines policies: access control, rate limits, CORS and header changes.
 
-use std::collections::BTreeSet;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

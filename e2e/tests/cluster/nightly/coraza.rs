@@ -5,8 +5,7 @@ use std::convert::Infallible;
 use std::fs::File;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
@@ -17,8 +16,8 @@ use e2e::http_client::Connection;
 use e2e::machine::network::Network;
 use e2e::process::{ChildGuard, Options, TIMEOUT, tail};
 use e2e::shop::{Shop, ingress};
-use http::header::{CONTENT_TYPE, HOST};
-use http::{Request, Response, StatusCode};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING};
+use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -36,8 +35,13 @@ const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/firewall/r
 const FIREWALL: &str = "192.0.2.1:9001";
 const BACKEND: &str = "192.0.2.2:8080";
 
-/// Coraza blocks these tests for something that the proxy removes, so the backend gets a request without it.
-const NORMALIZED: &[&str] = &[];
+/// Coraza blocks these tests for a part that the proxy never forwards: a header such as `X_Filename` or `X.Filename`,
+/// or bytes after a head without `Content-Length`. The rest of each request is harmless.
+const NORMALIZED: &str = "920640-5 933110-3 933110-13 933110-14 933110-20 933110-21 933110-22 933110-24 933110-25 \
+    933110-26 933110-27 933220-2 933220-4 944140-3 944140-8";
+
+/// The headers of the requests that the backend got.
+type Received = Arc<Mutex<Vec<HeaderMap>>>;
 
 /// One request of the rule set's tests.
 struct Case {
@@ -93,13 +97,13 @@ fn manifests() -> String {
     .join("---\n")
 }
 
-/// Starts a backend that returns the length of the body, or at once for gRPC. Returns the count of its requests.
-async fn backend() -> Result<Arc<AtomicUsize>> {
+/// Starts a backend that returns the length of the body, or at once for gRPC.
+async fn backend() -> Result<Received> {
     let listener = TcpListener::bind(BACKEND).await?;
-    let requests = Arc::new(AtomicUsize::new(0));
-    let counter = Arc::clone(&requests);
+    let received = Received::default();
+    let log = Arc::clone(&received);
     let service = service_fn(move |request: Request<Incoming>| {
-        counter.fetch_add(1, Ordering::SeqCst);
+        log.lock().unwrap().push(request.headers().clone());
         async move {
             let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|value| value == "application/grpc");
             let body = if is_grpc { None } else { request.into_body().collect().await.ok() };
@@ -114,7 +118,7 @@ async fn backend() -> Result<Arc<AtomicUsize>> {
             tokio::spawn(async move { builder.serve_connection(TokioIo::new(stream), service).await });
         }
     });
-    Ok(requests)
+    Ok(received)
 }
 
 /// Sends a request as it is written, and returns the start of the status line unless the proxy waits for more.
@@ -127,24 +131,23 @@ async fn status_line(port: u16, request: &[u8]) -> Result<Option<String>> {
     Ok(matches!(read, Ok(Ok(_))).then(|| String::from_utf8_lossy(&line).into_owned()))
 }
 
-async fn replay(port: u16, cases: &[Case], requests: &AtomicUsize) -> Result<()> {
+fn has_no_file_name_or_body(headers: &HeaderMap) -> bool {
+    let has_body = headers.get(CONTENT_LENGTH).is_some_and(|it| it != "0") || headers.contains_key(TRANSFER_ENCODING);
+    !has_body && headers.keys().all(|name| !name.as_str().ends_with("filename"))
+}
+
+async fn replay(port: u16, cases: &[Case], received: &Received) -> Result<()> {
+    received.lock().unwrap().clear();
     let mut passed = BTreeSet::new();
     let mut denied = 0;
     let mut admitted = 0;
     for case in cases {
-        let before = requests.load(Ordering::SeqCst);
         let status = status_line(port, &case.request).await?;
-        let has_reached = requests.load(Ordering::SeqCst) > before;
+        let forwarded = std::mem::take(&mut *received.lock().unwrap());
+        let has_reached = !forwarded.is_empty();
         if case.is_blocked && has_reached {
             passed.insert(case.name.as_str());
-        }
-        if case.is_blocked == has_reached || status.is_none() || status.as_deref() == Some("HTTP/1.1 404") {
-            eprintln!(
-                "DEBUG {} {} {status:?} {:?}",
-                case.name,
-                case.is_blocked,
-                String::from_utf8_lossy(&case.request[..case.request.len().min(420)])
-            );
+            ensure!(forwarded.iter().all(has_no_file_name_or_body), "{} reached the backend: {forwarded:?}", case.name);
         }
         denied += usize::from(case.is_blocked && status.is_some_and(|line| line.ends_with("403")));
         admitted += usize::from(!case.is_blocked && has_reached);
@@ -153,7 +156,7 @@ async fn replay(port: u16, cases: &[Case], requests: &AtomicUsize) -> Result<()>
     let blocked = cases.iter().filter(|case| case.is_blocked).count();
     let allowed = cases.len() - blocked;
     eprintln!("{denied} of {blocked} blocked requests got 403, and {admitted} of {allowed} others reached the backend");
-    assert_eq!(passed, NORMALIZED.iter().copied().collect(), "these blocked requests reached the backend");
+    assert_eq!(passed, NORMALIZED.split_whitespace().collect(), "these blocked requests reached the backend");
     // The proxy itself rejects some as malformed. A firewall that denied everything would fail here.
     ensure!(blocked > 2_000 && denied * 10 > blocked * 9 && admitted * 10 > allowed * 9);
     Ok(())
@@ -210,7 +213,7 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     until(TIMEOUT, "the firewall listens", || Ok(std::net::TcpStream::connect(FIREWALL).is_ok()))
         .with_context(|| tail(&log, 40))?;
 
-    let requests = backend().await?;
+    let received = backend().await?;
     shop.write("firewall.yaml", &manifests())?;
     let up = shop.up(&Options { replicas: 1, ..Options::default() })?;
     let port = up.file().http;
@@ -218,7 +221,7 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     assert_eq!(upload(port, "holiday").await?, StatusCode::OK, "{}\n{}", tail(&log, 10), up.logs());
     assert_eq!(upload(port, "<script>alert(1)</script>").await?, StatusCode::FORBIDDEN);
     assert_eq!(streaming_call(port).await?, StatusCode::OK, "{}", tail(&log, 10));
-    replay(port, cases, &requests).await?;
+    replay(port, cases, &received).await?;
 
     drop(firewall);
     assert_eq!(upload(port, "holiday").await?, StatusCode::INTERNAL_SERVER_ERROR, "the route must fail closed");
