@@ -110,7 +110,7 @@ mod tests {
             "basic": {"users": "CANARY"},
             "jwt": {"issuer": "a", "audiences": [], "keys": remote, "additionalIssuers": issuers},
             "oidc": {
-                "issuer": "a", "pool": "a/b%3A1/c", "clientId": "a", "scope": "openid", "sessionSeconds": 1,
+                "issuer": "a", "pool": "a/b/80/", "clientId": "a", "scope": "openid", "sessionSeconds": 1,
                 "clientSecret": "CANARY", "cookieKey": "CANARY",
             },
             "external": {
