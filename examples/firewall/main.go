@@ -4,9 +4,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
+	"hash/maphash"
 	"log"
 	"net"
+	"net/netip"
 	"os"
 	"os/signal"
 	"strconv"
@@ -24,12 +27,19 @@ import (
 )
 
 type firewall struct {
-	waf coraza.WAF
+	waf     coraza.WAF
+	clients *clientQueues
 }
 
 // Check admits a request unless a rule interrupts it. After an error, the proxy returns 500.
-func (f firewall) Check(_ context.Context, check *authv3.CheckRequest) (*authv3.CheckResponse, error) {
+func (f firewall) Check(ctx context.Context, check *authv3.CheckRequest) (*authv3.CheckResponse, error) {
 	attributes := check.GetAttributes()
+	release, err := f.clients.acquire(ctx, attributes.GetSource().GetAddress().GetSocketAddress().GetAddress())
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+
 	tx := f.waf.NewTransactionWithID(attributes.GetRequest().GetHttp().GetId())
 	defer tx.Close()
 	defer tx.ProcessLogging()
@@ -84,6 +94,52 @@ func inspect(tx types.Transaction, attributes *authv3.AttributeContext) (*types.
 	return tx.ProcessRequestBody()
 }
 
+// waitingMax limits the memory that the requests of one client hold.
+const waitingMax = 256
+
+// clientQueues lets each client run one inspection at a time. An inspection can take a second of CPU time and cannot be
+// cancelled, so a burst from one client would otherwise make the requests of all others time out.
+type clientQueues struct {
+	seed maphash.Seed
+	// Clients with the same hash share a queue.
+	queues [4096]struct{ waiting, running chan struct{} }
+}
+
+func newClientQueues() *clientQueues {
+	all := &clientQueues{seed: maphash.MakeSeed()}
+	for i := range all.queues {
+		all.queues[i].waiting = make(chan struct{}, waitingMax)
+		all.queues[i].running = make(chan struct{}, 1)
+	}
+	return all
+}
+
+// acquire waits until the client has no inspection running, or the proxy has cancelled the call. After a success, the
+// caller must call release.
+func (all *clientQueues) acquire(ctx context.Context, address string) (release func(), err error) {
+	queue := &all.queues[maphash.Comparable(all.seed, clientOf(address))%uint64(len(all.queues))]
+	select {
+	case queue.waiting <- struct{}{}:
+		defer func() { <-queue.waiting }()
+	default:
+		return nil, errors.New("too many requests from this client")
+	}
+
+	select {
+	case queue.running <- struct{}{}:
+		return func() { <-queue.running }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// clientOf returns an IPv4 address, or the /64 of an IPv6 address.
+func clientOf(address string) netip.Prefix {
+	ip, _ := netip.ParseAddr(address)
+	prefix, _ := ip.Prefix(min(ip.BitLen(), 64))
+	return prefix
+}
+
 func main() {
 	address := flag.String("listen", ":9001", "the address to listen on")
 	path := flag.String("rules", "rules.conf", "the file with the SecLang directives")
@@ -107,7 +163,7 @@ func main() {
 		log.Fatalf("failed to listen: %v", err)
 	}
 	server := grpc.NewServer()
-	authv3.RegisterAuthorizationServer(server, firewall{waf})
+	authv3.RegisterAuthorizationServer(server, firewall{waf, newClientQueues()})
 	terminated, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	context.AfterFunc(terminated, server.GracefulStop)
 	if err := server.Serve(listener); err != nil {

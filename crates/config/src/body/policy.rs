@@ -285,8 +285,15 @@ pub enum LimitKey {
     Header(String),
     /// This claim of the token or session that the same policy has validated. The limits then apply after its access controls.
     Claim(String),
-    /// Nothing: all clients count together.
+    /// Nothing: all clients count together. The limits then apply after the policy's access controls.
     AllClients,
+}
+
+impl LimitKey {
+    /// Returns whether only requests that pass the access controls of the same policy count.
+    pub fn applies_after_access(&self) -> bool {
+        matches!(self, LimitKey::Claim(_) | LimitKey::AllClients)
+    }
 }
 
 /// A rate of requests.

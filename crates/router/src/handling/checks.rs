@@ -28,8 +28,8 @@ pub enum Check {
     Rules(usize),
     /// The allow list and the authentication of a policy.
     Access(usize),
-    /// The limits of a policy if they count by a claim, which is known only after its authentication.
-    ClaimLimits(usize),
+    /// The limits of a policy if they [count only the requests that it admits](LimitKey::applies_after_access).
+    LimitsAfterAccess(usize),
 }
 
 /// What the caller must evaluate before it runs the next check. The number is the index of the policy.
@@ -134,7 +134,7 @@ impl<P> RouteChecks<P> {
             .chain(policies.clone().map(Check::DenyList))
             .chain(policies.clone().map(Check::Limits))
             .chain([Check::Preflight])
-            .chain(policies.flat_map(|at| [Check::Rules(at), Check::Access(at), Check::ClaimLimits(at)]))
+            .chain(policies.flat_map(|at| [Check::Rules(at), Check::Access(at), Check::LimitsAfterAccess(at)]))
     }
 
     /// Runs one check from [`RouteChecks::order`], and returns what is left to the caller.
@@ -150,10 +150,10 @@ impl<P> RouteChecks<P> {
                     return Err(EarlyResponse::OnDenyList);
                 }
             }
-            Check::Limits(at) | Check::ClaimLimits(at) => {
+            Check::Limits(at) | Check::LimitsAfterAccess(at) => {
                 let Some(limits) = policies[at].limits() else { return Ok(None) };
-                let counts_by_claim = matches!(limits.key, Some(LimitKey::Claim(_)));
-                return Ok((counts_by_claim == (check == Check::ClaimLimits(at))).then_some(Pending::Limits(at)));
+                let is_after_access = limits.key.as_ref().is_some_and(LimitKey::applies_after_access);
+                return Ok((is_after_access == (check == Check::LimitsAfterAccess(at))).then_some(Pending::Limits(at)));
             }
             Check::Preflight => self.check_preflight(request)?,
             Check::Rules(at) => self.check_rules(at, request)?,

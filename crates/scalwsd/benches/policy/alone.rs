@@ -22,6 +22,7 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
     let (head, mut response) = (case.request(0).into_parts().0, Response::new(()));
     let arrivals: Vec<_> =
         numbers.map(|n| (address(n).into(), Authority { written: case.host(n), host: case.host(n) })).collect();
+    let charge = case.fixture.worker.proxy.budget.pin(scalwsd::budget::Cost::default());
     let began = thread_cpu();
     for (address, authority) in &arrivals {
         let origin = Origin::direct(Hop { address: *address, https: false, port }, authority, &options);
@@ -39,6 +40,7 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
                     fragment: found.fragment.name(),
                     rewrites_path: false,
                     login_cookies: None,
+                    charge: &charge,
                 },
                 &mut UnreadBody::default(),
                 &mut Vec::new(),

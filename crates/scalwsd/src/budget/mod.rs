@@ -159,7 +159,7 @@ impl Budget {
     }
 
     /// Charges something that is not evicted until its owner changes its activity.
-    pub(crate) fn pin(self: &Arc<Self>, cost: Cost) -> Charge {
+    pub fn pin(self: &Arc<Self>, cost: Cost) -> Charge {
         Charge::new(self, cost, Activity::Pinned, None)
     }
 

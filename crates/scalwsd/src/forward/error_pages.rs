@@ -95,9 +95,8 @@ impl ErrorPages {
         *request.method_mut() = if original.method == Method::HEAD { Method::HEAD } else { Method::GET };
         *request.headers_mut() = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
         // Removed but not set: a value may be a credential for the backend, and the error backend may be shared.
-        HeaderEdits::removing(admission.request_header_names()).apply(request.headers_mut());
+        HeaderEdits::removing(admission.reserved()).apply(request.headers_mut());
         self.set_error_headers(original, request.headers_mut());
-        admission.apply_filters(request.headers_mut());
         admission.set_identity(request.headers_mut());
         Some(request)
     }

@@ -175,18 +175,23 @@ impl Handler {
         origin.computed_headers = computed.as_ref().map(|computed| &computed.for_services);
         let compression = routed.route.compression().or(options.compression.as_ref());
         let encoding = compression.and_then(|settings| compression::negotiate(settings, head));
+        let mut login_cookies = Vec::new();
         let response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record, charge).await {
             Ok(()) => {
                 origin.computed_headers = computed.as_ref().map(|computed| &computed.for_backend);
                 action::run(&routed, &origin, &admission, Exchange { record, head, body, charge }).await
             }
-            Err(denial) => denied(record, denial),
+            Err(mut denial) => {
+                login_cookies = denial.take_login_cookies();
+                denied(record, denial)
+            }
         };
 
         // This applies to every response of a route, including local ones and 101.
         let mut response = decoration.apply(response);
         routed.route.response_headers.apply_exact(response.headers_mut());
         admission.decorate(&mut response);
+        LoginCookies::set(response.headers_mut(), login_cookies);
         match compression {
             Some(settings) => compression::apply(settings, encoding, charge, response),
             None => response,
@@ -288,7 +293,7 @@ async fn admit(
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
     let login_cookies = head.extensions.get();
     let fragment = found.fragment.name();
-    let request = AdmissionRequest { info, origin, host: routed.host, fragment, rewrites_path, login_cookies };
+    let request = AdmissionRequest { info, origin, host: routed.host, fragment, rewrites_path, login_cookies, charge };
     let decided = if route.checks.policies().is_empty() {
         // Nothing waits, so the request needs no further accounting.
         Some(admission.decide(&request, body, &mut record.slots).await)
@@ -321,6 +326,10 @@ async fn respond_to_login(
 ) -> Denial {
     if origin.options.blocked.contains(info.client) {
         return EarlyResponse::Blocked.into();
+    }
+    // Only browsers come here. A token request that led back to a callback would start another one.
+    if !Subrequest::chain(&head.headers).is_empty() {
+        return EarlyResponse::Loop.into();
     }
     charge.unless_evicted(pin!(snapshot.logins.respond(info, head.extensions.get()))).await.unwrap_or_else(evicted)
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, LOCATION};
+use http::header::{CONTENT_TYPE, LOCATION, SET_COOKIE};
 use http::{HeaderName, HeaderValue, StatusCode};
 use router::{EarlyResponse, OverBudget, Reason};
 
@@ -63,6 +63,12 @@ impl Denial {
     pub(super) fn with<'v>(mut self, name: HeaderName, values: impl IntoIterator<Item = &'v HeaderValue>) -> Denial {
         self.headers.extend(values.into_iter().map(|value| (name.clone(), value.clone())));
         self
+    }
+
+    /// Removes and returns the `Set-Cookie` values if this response starts a login.
+    pub(crate) fn take_login_cookies(&mut self) -> Vec<HeaderValue> {
+        let is_login = self.reason == Reason::Oidc;
+        self.headers.extract_if(.., |(name, _)| is_login && *name == SET_COOKIE).map(|(_, value)| value).collect()
     }
 
     /// Returns whether this says more than that the client lacks credentials for a token or a login: it starts the

@@ -224,6 +224,10 @@ impl Limits {
         Denial::new(Reason::Rate, self.status, "rate limit exceeded")
     }
 
+    pub(super) fn apply_after_access(&self) -> bool {
+        self.key.as_ref().is_some_and(LimitKey::applies_after_access)
+    }
+
     pub(super) fn is_fleet_wide(&self) -> bool {
         self.fleet_wide.is_some()
     }

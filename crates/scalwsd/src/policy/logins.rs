@@ -76,7 +76,8 @@ async fn callback(
 
     // A client can repeat its own state, and each attempt is a request to the provider.
     let request = Counted { address: info.client, headers: info.headers, claim: None, fragment: name };
-    let _slot = policy.payload.limits.as_ref().map(|limits| limits.take(request, clock::now_ns())).transpose()?;
+    let limits = policy.payload.limits.as_ref().filter(|limits| !limits.apply_after_access());
+    let _slot = limits.map(|limits| limits.take(request, clock::now_ns())).transpose()?;
 
     login.finish_login(info, callback).await
 }

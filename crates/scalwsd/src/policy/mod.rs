@@ -37,6 +37,7 @@ pub use self::logins::Logins;
 pub use self::oidc::LoginCookies;
 use self::oidc::{MetadataCaches, Oidc};
 pub use self::rate_limit_store::{RateLimitStore, StoreSettings};
+use crate::budget::Charge;
 use crate::protocol::headers::Origin;
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
@@ -162,6 +163,8 @@ pub struct AdmissionRequest<'a> {
     pub rewrites_path: bool,
     /// The cookies of OIDC logins, which `info` lacks.
     pub login_cookies: Option<&'a LoginCookies>,
+    /// What the messages to and from an authorization service count for.
+    pub charge: &'a Charge,
 }
 
 /// Routes an authentication subrequest within the host of the original request.

@@ -10,11 +10,11 @@ use config::limits::JWKS_BYTES_MAX;
 use config::{Name, PoolName};
 use http::header::{ACCEPT, HOST, USER_AGENT};
 use http::{HeaderValue, Request, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use parking_lot::Mutex;
 use router::subrequest::Purpose;
 use tokio::sync::watch;
 
+use crate::budget::Cost;
 use crate::clock;
 use crate::protocol::headers::subrequest::{self, Subrequest};
 use crate::upstream::Pool;
@@ -69,8 +69,9 @@ impl Endpoint {
         if matches!(status, StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT) {
             return Err(FetchError::Unavailable(format!("the server returned {status}")));
         }
-        let body = Limited::new(response.into_body(), JWKS_BYTES_MAX).collect().await;
-        Ok((status, body.map_err(|error| FetchError::Invalid(error.to_string()))?.to_bytes()))
+        let charge = pool.budget().pin(Cost::default());
+        let (body, _) = response.into_body().read_to_end(JWKS_BYTES_MAX, &charge).await.map_err(FetchError::Invalid)?;
+        Ok((status, body))
     }
 }
 
@@ -85,8 +86,8 @@ pub(super) trait Format: Clone + Debug + Send + Sync + 'static {
 
 /// The cache of one URL.
 pub(super) type SharedCache<D> = Arc<Mutex<Cache<D>>>;
-/// A pool, a host and a target.
-type CacheKey = (Name, String, String);
+/// An issuer, a pool, a host and a target. A document may be valid for only one of the issuers that share its URL.
+type CacheKey = (String, Name, String, String);
 
 /// The caches of all URLs, which survive the rebuild of a policy. A cache lives as long as a policy uses it.
 #[derive(Debug)]
@@ -99,9 +100,10 @@ impl<D> Default for Caches<D> {
 }
 
 impl<D> Caches<D> {
-    pub(super) fn get(&mut self, pool: &PoolName, endpoint: &Endpoint) -> SharedCache<D> {
+    pub(super) fn get(&mut self, issuer: &str, pool: &PoolName, endpoint: &Endpoint) -> SharedCache<D> {
         self.0.retain(|_, cache| cache.strong_count() > 0);
-        let slot = self.0.entry((pool.to_name(), endpoint.host.clone(), endpoint.target.clone())).or_default();
+        let key = (issuer.to_owned(), pool.to_name(), endpoint.host.clone(), endpoint.target.clone());
+        let slot = self.0.entry(key).or_default();
         let cache = slot.upgrade().unwrap_or_default();
         *slot = Arc::downgrade(&cache);
         cache

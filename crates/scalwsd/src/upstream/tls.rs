@@ -142,7 +142,8 @@ fn reason(error: &std::io::Error) -> String {
     use CertificateError::{
         ApplicationVerificationFailure, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, Other,
     };
-    const SET_CA: &str = "for an Ingress backend, set proxy-ssl-secret to a Secret with the ca.crt that validates it";
+    const SET_CA: &str = "for an Ingress backend, set proxy-ssl-secret to a Secret with the ca.crt that validates it; \
+        for an OIDC provider, add ca.crt to the client's Secret";
     // The error may contain names from the member's certificate.
     let text = config::text::sanitize(&error.to_string(), 300);
     let Some(Error::InvalidCertificate(why)) = error.get_ref().and_then(|inner| inner.downcast_ref()) else {

@@ -16,6 +16,7 @@ use e2e::http_client::Connection;
 use e2e::machine::network::Network;
 use e2e::process::{ChildGuard, Options, TIMEOUT, tail};
 use e2e::shop::{Shop, ingress};
+use futures_util::future::join_all;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -187,6 +188,28 @@ async fn streaming_call(port: u16) -> Result<StatusCode> {
     Ok(timeout(TIMEOUT, client.send_request(call.body(body)?)).await??.status())
 }
 
+/// Posts a form from the address `127.0.0.CLIENT`, and returns the status.
+async fn post_form(port: u16, client: u8, form: String) -> Result<StatusCode> {
+    let request =
+        Request::post("/").header(HOST, "localhost").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+    let mut connection = Connection::open_from([127, 0, 0, client].into(), ([127, 0, 0, 1], port).into()).await?;
+    Ok(connection.request(request.body(form.into())?).await?.status)
+}
+
+/// Sends more expensive forms than the firewall can inspect before they time out, while another client sends small ones.
+async fn flood(port: u16) -> Result<()> {
+    let expensive = format!("q={}", "select+a+".repeat(14_000));
+    let attack = tokio::spawn(join_all((0..100).map(|_| post_form(port, 2, expensive.clone()))));
+    while !attack.is_finished() {
+        assert_eq!(post_form(port, 3, format!("q={}", "hello+world+".repeat(700))).await?, StatusCode::OK);
+    }
+
+    let has_timed_out = |status: &Result<StatusCode>| matches!(status, Ok(StatusCode::INTERNAL_SERVER_ERROR));
+    ensure!(attack.await?.iter().any(has_timed_out), "the flood did not overload the firewall");
+    assert_eq!(post_form(port, 2, "q=1".to_owned()).await?, StatusCode::OK, "the client must recover");
+    Ok(())
+}
+
 #[test]
 fn nothing_that_coraza_blocks_reaches_the_backend_and_uploads_and_streams_do() -> Result<()> {
     let Some((firewall, crs_requests)) = built("firewall").zip(built("crs-requests")) else {
@@ -221,7 +244,10 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     assert_eq!(upload(port, "holiday").await?, StatusCode::OK, "{}\n{}", tail(&log, 10), up.logs());
     assert_eq!(upload(port, "<script>alert(1)</script>").await?, StatusCode::FORBIDDEN);
     assert_eq!(streaming_call(port).await?, StatusCode::OK, "{}", tail(&log, 10));
+    let padded = "a&".repeat(1000) + "q=%3Cscript%3Ealert(1)%3C/script%3E";
+    assert_eq!(post_form(port, 1, padded).await?, StatusCode::BAD_REQUEST);
     replay(port, cases, &received).await?;
+    flood(port).await?;
 
     drop(firewall);
     assert_eq!(upload(port, "holiday").await?, StatusCode::INTERNAL_SERVER_ERROR, "the route must fail closed");

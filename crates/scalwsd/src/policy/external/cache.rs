@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
-use config::{AuthCache, PolicyName, Template};
-use http::header::{AUTHORIZATION, CACHE_CONTROL, COOKIE, SET_COOKIE, WWW_AUTHENTICATE};
+use config::{AuthCache, Piece, PolicyName, Template};
+use http::header::{AUTHORIZATION, CACHE_CONTROL, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use router::RequestInfo;
 
@@ -23,6 +23,8 @@ pub(super) struct Cache {
     salt: [u8; 16],
     /// The pieces of the key, each on its own so that text cannot move from one variable to the next.
     key: Box<[Template]>,
+    /// The credentials and the headers that the key names. Each of their values is part of the key.
+    headers: Box<[HeaderName]>,
     lifetimes_ms: Box<[(u16, u64)]>,
 }
 
@@ -35,11 +37,16 @@ pub(super) struct Lookup<'a> {
 
 impl Cache {
     pub(super) fn new(policy: &PolicyName, settings: &AuthCache, store: &Arc<ResponseStore>) -> Cache {
+        let named = settings.key.0.iter().filter_map(|piece| match piece {
+            Piece::Header(name) => name.parse().ok(),
+            _ => None,
+        });
         Cache {
             store: Arc::clone(store),
             policy: policy.clone(),
             salt: rand::random(),
             key: settings.key.0.iter().map(|piece| Template(vec![piece.clone()])).collect(),
+            headers: [AUTHORIZATION, PROXY_AUTHORIZATION, COOKIE].into_iter().chain(named).collect(),
             lifetimes_ms: settings.lifetimes_ms.as_slice().into(),
         }
     }
@@ -62,9 +69,9 @@ impl Cache {
         for text in [&origin, info.method, &target].into_iter().chain(pieces.iter().map(String::as_str)) {
             add(text.as_bytes());
         }
-        // The policy may replace the client's credentials, or move them to another header.
+        // The service may get other values than the client sent: the policy replaces some, and `Connection` removes some.
         for headers in [info.headers, subrequest.headers()] {
-            for name in [AUTHORIZATION, COOKIE] {
+            for name in &self.headers {
                 let values = headers.get_all(name);
                 add(&values.iter().count().to_le_bytes());
                 values.iter().for_each(|value| add(value.as_bytes()));
@@ -99,6 +106,11 @@ impl Lookup<'_> {
 fn forbids_reuse(headers: &HeaderMap) -> bool {
     let lines = headers.get_all(CACHE_CONTROL).iter();
     let mut directives = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
-    directives
-        .any(|directive| NOT_REUSABLE.iter().any(|name| directive.trim_ascii().eq_ignore_ascii_case(name.as_bytes())))
+    directives.any(|directive| {
+        // `private` and `no-cache` may list header names.
+        let name = directive.split(|byte| *byte == b'=').next().unwrap_or_default();
+        let is_listed =
+            |text: &[u8]| NOT_REUSABLE.iter().any(|it| text.trim_ascii().eq_ignore_ascii_case(it.as_bytes()));
+        is_listed(directive) || is_listed(name)
+    })
 }

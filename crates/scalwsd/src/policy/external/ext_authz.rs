@@ -1,7 +1,6 @@
 //! Implements external authorization (GEP-1494) over HTTP and gRPC, for `ExternalAuth` filters and RoutePolicies.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use config::limits::HEADER_CHANGES_MAX;
@@ -9,15 +8,15 @@ use config::text::changeable_header;
 use config::{ExtAuthz, FragmentName, Piece, Template};
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Version};
-use http_body_util::{BodyExt, Limited};
 use router::subrequest::Purpose;
 use router::{EarlyResponse, Reason, RequestInfo};
+use tokio::time::Instant;
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
-use super::{AuthOutput, External, Service, failed, sanitized_headers, subrequest_path};
+use super::{AuthOutput, External, Service, failed, forwarded_headers, sanitized_headers, subrequest_path};
 use crate::policy::{AdmissionRequest, Denial};
 use crate::protocol::body::{Account, BodyStart, Oversize, UnreadBody};
-use crate::protocol::headers::{HeaderEdits, Origin, for_client, has_grpc_type};
+use crate::protocol::headers::{HeaderEdits, for_client, has_grpc_type};
 use crate::upstream::{Pool, SendError};
 
 /// The size limit for the body of a denial and for a gRPC response.
@@ -48,14 +47,15 @@ impl External {
         let size = if is_complete { Some(body.len() as u64) } else { length };
 
         let reserved = [&auth_output.reserved[..], &auth_output.claim_names].concat();
-        let mut sanitized = sanitized_headers(incoming, &reserved, &mut auth_output.id);
+        // A gRPC service reads the URL and method from attributes, so it can inspect the headers that could spoof them.
+        let mut sanitized = if settings.grpc {
+            forwarded_headers(incoming.info.headers.clone(), incoming, &reserved, &mut auth_output.id)
+        } else {
+            sanitized_headers(incoming, &reserved, &mut auth_output.id)
+        };
         auth_output.apply_edits(&mut sanitized);
         auth_output.set_identity(&mut sanitized);
-        let mut headers = select(&sanitized, |name| match settings.grpc {
-            true if settings.allowed_headers.is_empty() => true,
-            false if name == AUTHORIZATION => true,
-            _ => settings.allowed_headers.iter().any(|allowed| name == allowed.as_str()),
-        });
+        let mut headers = headers_for_service(settings, &sanitized);
         let mut edits = self.header_edits(&RequestInfo { headers: &sanitized, ..incoming.info })?;
         let is_partial = HeaderValue::from_static(if is_complete { "false" } else { "true" });
         edits.set(PARTIAL_BODY, (settings.body_bytes > 0).then_some(is_partial));
@@ -66,6 +66,7 @@ impl External {
         let query = written.find('?').map_or("", |at| &written[at..]);
         // Normalized, so that `A.example.` cannot bypass the service's rule for `a.example`.
         let host = incoming.info.text(&Template(vec![Piece::Host, Piece::Port]));
+        let deadline = Instant::now() + self.timeout;
         let mut first = None;
         for path in &paths {
             let target = [path, query].concat();
@@ -73,9 +74,9 @@ impl External {
             let changes = if settings.grpc {
                 let id = auth_output.id.as_ref().map_or(&[][..], HeaderValue::as_bytes);
                 let request = CheckRequest { info: &info, origin: incoming.origin, host: &host, id, body: &body, size };
-                evaluate(call(pool, request.encode(), incoming.origin, self.timeout).await?, &sanitized)?
+                evaluate(call(pool, request.encode(), incoming, deadline).await?, &sanitized)?
             } else {
-                self.over_http(pool, &info, incoming.origin, &host, body.clone()).await?
+                self.over_http(pool, &AdmissionRequest { info, ..*incoming }, &host, body.clone(), deadline).await?
             };
             first.get_or_insert(changes);
         }
@@ -83,7 +84,8 @@ impl External {
         let Allowed { edits, for_client } = first.unwrap_or_default();
         auth_output.authorized_by.push(Arc::clone(&self.policy));
         auth_output.reserved.extend_from_slice(&self.response_headers);
-        auth_output.edits.push(edits);
+        // The service has not seen the client's value.
+        auth_output.edits.extend([HeaderEdits::removing(&[PARTIAL_BODY]), edits]);
         auth_output.for_client.extend(for_client.into_iter().map(|header| (header.name, header.value, true)));
         Ok(())
     }
@@ -91,11 +93,12 @@ impl External {
     async fn over_http(
         &self,
         pool: &Pool,
-        info: &RequestInfo<'_>,
-        origin: &Origin<'_>,
+        incoming: &AdmissionRequest<'_>,
         host: &str,
         body: Bytes,
+        deadline: Instant,
     ) -> Result<Allowed, Denial> {
+        let AdmissionRequest { info, origin, charge, .. } = incoming;
         let target = info.target(&self.target);
         info.budget.check()?;
         subrequest_path(&target, info)?;
@@ -103,12 +106,14 @@ impl External {
         let mut request = request.header(CONTENT_LENGTH, body.len()).body(body).map_err(failed)?;
         request.headers_mut().extend(info.headers.clone());
         origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
-        let (response, body) = for_client(pool.send(request, self.timeout).await.map_err(failed)?).into_parts();
+
+        let response = pool.send(request, deadline - Instant::now()).await.map_err(failed)?;
+        let (response, body) = for_client(response).into_parts();
         if response.status == StatusCode::OK {
             body.discard(pool.budget());
             return Ok(Allowed { edits: self.copy_headers(&response.headers)?, for_client: Vec::new() });
         }
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?.to_bytes();
+        let (body, _) = body.read_to_end(RESPONSE_BYTES_MAX, charge).await.map_err(failed)?;
         Err(denial(response.status, &response.headers, body))
     }
 
@@ -153,6 +158,20 @@ async fn read_body(
     })
 }
 
+/// Returns the headers of a request that the service gets.
+fn headers_for_service(settings: &ExtAuthz, headers: &HeaderMap) -> HeaderMap {
+    if settings.grpc && settings.allowed_headers.is_empty() {
+        let mut all = headers.clone();
+        // Attributes have these two.
+        all.remove(HOST);
+        all.remove(CONTENT_LENGTH);
+        return all;
+    }
+
+    let is_listed = |name: &HeaderName| settings.allowed_headers.iter().any(|allowed| name == allowed.as_str());
+    select(headers, |name| is_listed(name) || (!settings.grpc && name == AUTHORIZATION))
+}
+
 /// Returns the headers that `wanted` accepts, without framing, hop-by-hop and `Host` headers.
 fn select(headers: &HeaderMap, wanted: impl Fn(&HeaderName) -> bool) -> HeaderMap {
     let selected = headers.iter().filter(|(name, _)| is_changeable(name) && wanted(name));
@@ -176,19 +195,27 @@ fn denial(status: StatusCode, headers: &HeaderMap, body: Bytes) -> Denial {
 }
 
 /// Makes the unary gRPC call.
-async fn call(pool: &Pool, message: Vec<u8>, origin: &Origin<'_>, timeout: Duration) -> Result<CheckResponse, Denial> {
-    let length = u32::try_from(message.len()).map_err(failed)?.to_be_bytes();
-    let request = Request::post(envoy::CHECK_PATH).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");
+async fn call(
+    pool: &Pool,
+    mut message: Vec<u8>,
+    incoming: &AdmissionRequest<'_>,
+    deadline: Instant,
+) -> Result<CheckResponse, Denial> {
+    let [a, b, c, d] = u32::try_from(message.len()).map_err(failed)?.to_be_bytes();
     // The first byte says that the message is not compressed.
-    let mut request = request.body([&[0][..], &length, &message].concat().into()).map_err(failed)?;
-    origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
-    let (response, body) = pool.send(request, timeout).await.map_err(failed)?.into_parts();
-    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?;
-    let code = body.trailers().unwrap_or(&response.headers).get("grpc-status");
+    message = [&[0, a, b, c, d][..], &message].concat();
+    let framed = incoming.charge.reserve(message.len() as u64).move_to(message);
+    let request = Request::post(envoy::CHECK_PATH).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");
+    let mut request = request.body(framed).map_err(failed)?;
+    incoming.origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
+
+    let (response, body) = pool.send(request, deadline - Instant::now()).await.map_err(failed)?.into_parts();
+    let (body, trailers) = body.read_to_end(RESPONSE_BYTES_MAX, incoming.charge).await.map_err(failed)?;
+    let code = trailers.as_ref().unwrap_or(&response.headers).get("grpc-status");
     if response.status != StatusCode::OK || code.is_none_or(|code| code != "0") {
         return Err(failed(format_args!("the service returned {} with grpc-status {code:?}", response.status)));
     }
-    let body = body.to_bytes();
+
     let message = match body.split_first_chunk() {
         Some((&[0, a, b, c, d], message)) if u32::from_be_bytes([a, b, c, d]) as usize == message.len() => {
             Some(message)

@@ -40,7 +40,7 @@ const FORWARD_AUTH_HEADERS: [&str; 3] = ["x-forwarded-method", "x-forwarded-uri"
 pub(super) struct External {
     policy: Arc<PolicyName>,
     service: Service,
-    /// For each subrequest, including its retries.
+    /// For each `auth-url` subrequest, or for all calls to an authorization service about one request.
     timeout: Duration,
     target: Template,
     method: Method,
@@ -322,6 +322,16 @@ fn sanitized_headers(
         let original = name.get(..10).is_some_and(|front| ["x-original", "x_original"].contains(&front));
         original || FORWARD_AUTH_HEADERS.contains(&name)
     });
+    forwarded_headers(headers, incoming, reserved, id)
+}
+
+/// Changes the client's `headers` as for a backend, and removes the `reserved` ones.
+fn forwarded_headers(
+    mut headers: HeaderMap,
+    incoming: &AdmissionRequest<'_>,
+    reserved: &[HeaderName],
+    id: &mut Option<HeaderValue>,
+) -> HeaderMap {
     HeaderEdits::removing(reserved).apply(&mut headers);
     if let Some(id) = id.take() {
         headers.insert(X_REQUEST_ID, id);

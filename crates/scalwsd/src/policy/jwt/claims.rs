@@ -33,9 +33,9 @@ impl ClaimRules {
         self.required.iter().map(|required| &required.claim).chain(self.headers.iter().map(|(claim, _)| claim))
     }
 
-    /// Returns whether all required claims are present.
-    pub(in crate::policy) fn admit(&self, claims: &Claims) -> bool {
-        self.required.iter().all(|required| claims.satisfy(required))
+    /// Returns the name of the first required claim that is absent or has no allowed value.
+    pub(in crate::policy) fn unsatisfied(&self, claims: &Claims) -> Option<&str> {
+        self.required.iter().find(|required| !claims.satisfy(required)).map(|required| required.claim.as_str())
     }
 
     /// Returns the headers for the backend, or `None` if their values together exceed 16 KiB.

@@ -104,7 +104,7 @@ impl Jwt {
             }
         };
         let claims = issuer.validate(token).await?;
-        if !self.claim_rules.admit(&claims) {
+        if self.claim_rules.unsatisfied(&claims).is_some() {
             // RFC 6750 section 3.1.
             let challenge = HeaderValue::from_static("Bearer error=\"insufficient_scope\"");
             let denial = Denial::new(Reason::Jwt, StatusCode::FORBIDDEN, "the token lacks a required claim");
@@ -145,7 +145,8 @@ impl Issuer {
             Jwks::Remote { pool, host, target } => {
                 let live = pools.get(&pool.to_name()).cloned();
                 let endpoint = Endpoint { pool: live, host: host.clone(), target: target.clone() };
-                KeySource::Remote(Remote { cache: caches.get(pool, &endpoint), endpoint, format: KeySetFormat })
+                let cache = caches.get(&jwt.issuer, pool, &endpoint);
+                KeySource::Remote(Remote { endpoint, format: KeySetFormat, cache })
             }
             Jwks::File(digest) => {
                 let fault = |code, why: &str| Fault { code, message: format!("failed to load jwt.keys: {why}") };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use http::header::COOKIE;
+use http::header::{COOKIE, SET_COOKIE};
 use http::{HeaderMap, HeaderValue};
 use proxy_api::Digest;
 
@@ -47,6 +47,21 @@ impl LoginCookies {
             _ => headers.remove(COOKIE),
         };
         Some(LoginCookies(taken))
+    }
+
+    /// Replaces the login cookies that a response sets with `own`, so that no backend or filter can plant a session.
+    pub(crate) fn set(headers: &mut HeaderMap, own: Vec<HeaderValue>) {
+        // Not only at the start, because some browsers have taken `=NAME=VALUE` for `NAME=VALUE`.
+        let is_forged = |line: &HeaderValue| memchr::memmem::find(line.as_bytes(), NAME_PREFIX.as_bytes()).is_some();
+        let mut lines = own;
+        if headers.get_all(SET_COOKIE).iter().any(is_forged) {
+            lines.extend(headers.get_all(SET_COOKIE).iter().filter(|line| !is_forged(line)).cloned());
+            headers.remove(SET_COOKIE);
+        }
+
+        for line in lines {
+            headers.append(SET_COOKIE, line);
+        }
     }
 
     /// Returns the memory of the lines, in bytes.

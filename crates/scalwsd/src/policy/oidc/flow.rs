@@ -22,6 +22,8 @@ use crate::policy::jwt::Claims;
 
 /// How long a user may take at the provider before the login starts again.
 const LOGIN_SECONDS: u64 = 15 * 60;
+/// The lifetime of a session that lacks a required claim. The user soon logs in again, and may then have the claim.
+const DENIED_SESSION_SECONDS: u64 = 60;
 /// Providers limit the size of `state`, so a longer target loses its query.
 const TARGET_BYTES_MAX: usize = 1024;
 /// The length of 32 random bytes in base64url.
@@ -136,13 +138,15 @@ impl Oidc {
 
         let issued = unix_seconds();
         let claims = claims.select(&self.needed_claims);
-        let session = Session { issued, expires: issued + self.session_seconds, claims };
+        let is_admitted = self.claim_rules.unsatisfied(&claims).is_none();
+        let seconds = if is_admitted { self.session_seconds } else { self.session_seconds.min(DENIED_SESSION_SECONDS) };
+        let session = Session { issued, expires: issued + seconds, claims };
         let session = self.cipher.encrypt(Purpose::Session, info.host, &session);
         if session.len() > SESSION_BYTES_MAX {
             return Err(failed("the user's claims exceed 15,000 bytes; use fewer claims, or filter the groups"));
         }
 
-        let cookies = self.cookie_names.set_session(&session, self.session_seconds);
+        let cookies = self.cookie_names.set_session(&session, seconds);
         Ok(redirect_to(&own_url(info, &target), "the user has logged in").with(SET_COOKIE, &cookies))
     }
 
@@ -151,8 +155,10 @@ impl Oidc {
         if claims.get("nonce").and_then(Value::as_str) != Some(&self.nonce(state)) {
             return Err(Denial::new(Reason::Oidc, StatusCode::UNAUTHORIZED, "the ID token is for another login"));
         }
-        if claims.get("azp").is_some_and(|party| party.as_str() != Some(&self.provider.client_id)) {
-            return Err(failed("the ID token was issued to another client"));
+        let has_other_audiences = claims.get("aud").and_then(Value::as_array).is_some_and(|all| all.len() > 1);
+        let party = claims.get("azp");
+        if (has_other_audiences || party.is_some()) && party.and_then(Value::as_str) != Some(&self.provider.client_id) {
+            return Err(failed("the claim azp of the ID token is not the client ID"));
         }
         if !claims.get("sub").is_some_and(Value::is_string) {
             return Err(failed("the ID token has no subject"));
@@ -188,7 +194,9 @@ pub(in crate::policy) fn log_out(namespace: &str, name: &str, end_session_url: O
     const WHY: &str = "the user has logged out";
     let response = match end_session_url {
         Some(url) => redirect_to(url, WHY),
-        None => page(StatusCode::OK, "You are logged out.\n", WHY),
+        None => {
+            page(StatusCode::OK, "You are logged out of this site, but maybe not of your identity provider.\n", WHY)
+        }
     };
     response.with(SET_COOKIE, &CookieNames::new(namespace, name).set_session("", 0))
 }

@@ -15,6 +15,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use proxy_api::admin::codes;
 use router::{Reason, RequestInfo};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use self::cipher::{Cipher, Purpose};
 use self::cookies::CookieNames;
@@ -89,8 +90,11 @@ impl Oidc {
         let Some(claims) = self.session(info.host, cookies) else {
             return Err(Box::pin(self.start_login(info, cookies)).await);
         };
-        if !self.claim_rules.admit(&claims) {
-            return Err(Denial::new(Reason::Oidc, StatusCode::FORBIDDEN, "the user lacks a required claim"));
+        if let Some(name) = self.claim_rules.unsatisfied(&claims) {
+            let is_absent = claims.get(name).is_none_or(Value::is_null);
+            let problem = if is_absent { "is not in the ID token" } else { "has no allowed value" };
+            let why = format!("the required claim {name:?} {problem}");
+            return Err(Denial::new(Reason::Oidc, StatusCode::FORBIDDEN, why));
         }
         Ok(claims)
     }

@@ -146,7 +146,7 @@ impl Provider {
 
         let missing = |why| Fault { code: codes::KEY_MISSING, message: format!("oidc.clientSecret: {why}") };
         Ok(Provider {
-            metadata: Remote { cache: caches.get(&oidc.pool, &endpoint), endpoint, format },
+            metadata: Remote { cache: caches.get(&oidc.issuer, &oidc.pool, &endpoint), endpoint, format },
             client_id: oidc.client_id.clone(),
             client_secret: keys.read(&oidc.client_secret).map_err(missing)?,
             back_channel: Mutex::default(),
@@ -201,6 +201,9 @@ impl Provider {
             return Err(Denial::new(Reason::Oidc, StatusCode::UNAUTHORIZED, why));
         }
         let (StatusCode::OK, Some(id_token)) = (status, id_token) else {
+            if error.as_deref() == Some("invalid_client") {
+                return Err(failed("the provider returned invalid_client; check clientID and the key client-secret"));
+            }
             let error = sanitize(&error.unwrap_or_default(), 64);
             return Err(failed(format_args!("the token endpoint returned {status} and no ID token: error={error:?}")));
         };

@@ -83,6 +83,10 @@ async fn requests_that_differ_in_any_part_of_the_key_share_no_response() {
         request("GET /", &["X-Key: ab", "X-Team: 1"]),
         request("GET /", &["X-Key: ab", "Authorization: 1"]),
         request("GET /", &["X-Key: ab", "Authorization: 2"]),
+        request("GET /", &["X-Key: ab", "Proxy-Authorization: 1"]),
+        request("GET /", &["X-Key: ab", "X-Key: other"]),
+        // The service does not get this key.
+        request("GET /", &["X-Key: ab", "Connection: X-Key"]),
         request("GET /", &["X-Key: ab", "Cookie: 1"]),
         request("GET /", &["X-Key: ab", "Cookie: 1", "Cookie: 2"]),
     ];
@@ -103,6 +107,7 @@ async fn an_empty_key_an_error_a_cookie_and_a_private_response_are_not_cached() 
         (["X-Key: a", "X-Reply: Set-Cookie: session=1"], 200),
         (["X-Key: a", "X-Reply: Cache-Control: max-age=60, Private"], 200),
         (["X-Key: a", "X-Reply: Cache-Control: no-store"], 200),
+        (["X-Key: a", "X-Reply: Cache-Control: private=\"X-User\""], 200),
     ] {
         let before = calls.load(Ordering::SeqCst);
         for _ in 0..2 {

@@ -229,6 +229,21 @@ async fn a_grpc_service_gets_the_attributes_and_changes_the_headers() {
 }
 
 #[tokio::test]
+async fn a_grpc_service_sees_every_header_that_the_backend_gets() {
+    let guarded = over_grpc(json!({"grpc": true, "bodyBytes": 5})).await;
+    let long_name = "x".repeat(config::limits::HEADER_NAME_BYTES_MAX + 1);
+    for name in
+        ["X-Original-URL", "X-Originally", "X-Forwarded-Uri", "Trailer", "X-Envoy-Auth-Partial-Body", &long_name]
+    {
+        let mut requests = grpc_service(&guarded, &field(1, []), "0").await;
+        let reply = guarded.get(&[&format!("{name}: attack")]).await;
+        let message = within(requests.recv()).await.unwrap();
+        let is_seen = message.windows(6).any(|window| window == b"attack");
+        assert_eq!((reply.status, reply.body.contains("attack")), (200, is_seen), "{name}");
+    }
+}
+
+#[tokio::test]
 async fn every_grpc_response_but_an_explicit_ok_denies() {
     let guarded = over_grpc(json!({"grpc": true})).await;
     let (ok, permission_denied) = (field(1, []), field(1, [8, 7]));

@@ -82,15 +82,20 @@ async fn no_spelling_of_a_clients_header_survives_any_source_of_changes() {
 async fn the_error_backend_gets_neither_the_clients_nor_the_policys_value() {
     let mut guarded = Guarded::new().await;
     let file = guarded.fixture.write_key(r#"[["x-key", [{"text": "secret"}]]]"#);
-    guarded.set_policy(json!({"requestHeaders": file})).await;
     let mut forward = forward_to("app");
     forward.options.error_pages =
         serde_json::from_value(json!({"pool": pool_name("auth"), "statuses": [502]})).unwrap();
     guarded.routes(vec![("/", RouteAction { action: Action::Forward(forward), ..guarded_route() })]).await;
     guarded.fixture.members("app", &[&refusing()]);
-    guarded.get(&["X-Key: forged"]).await;
-    let head = guarded.requested.try_recv().unwrap();
-    assert_eq!((values(&head, "x-code"), values(&head, "x-key")), (vec!["502"], vec![]));
+
+    let filter_before_auth =
+        super::ext_authz::ext_authz(json!({"requestHeaders": {"set": [["x-key", "secret"]]}}), &[]);
+    for body in [json!({"requestHeaders": file}), filter_before_auth] {
+        guarded.set_policy(body).await;
+        guarded.get(&["X-Key: forged"]).await;
+        let head = std::iter::from_fn(|| guarded.requested.try_recv().ok()).last().unwrap();
+        assert_eq!((values(&head, "x-code"), values(&head, "x-key")), (vec!["502"], vec![]));
+    }
 }
 
 #[tokio::test]

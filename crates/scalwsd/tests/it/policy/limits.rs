@@ -83,12 +83,12 @@ async fn routes_share_the_counters_of_a_policy_unless_it_counts_per_route() {
 }
 
 #[tokio::test]
-async fn a_limit_for_all_clients_counts_every_address_that_is_not_exempt() {
+async fn a_limit_for_all_clients_counts_every_admitted_address_that_is_not_exempt() {
     let mut guarded = Guarded::new().await;
     let rates = json!([{"requests": 1, "seconds": 86_400, "burst": 1}]);
     let limits = json!({"rates": rates, "status": 429, "key": "allClients", "exempt": ["127.0.0.4/32"]});
-    guarded.set_policy(json!({"limits": limits})).await;
-    for (client, status) in [(4, 200), (1, 200), (2, 200), (3, 429), (1, 429), (4, 200)] {
+    guarded.set_policy(json!({"limits": limits, "allow": ["127.0.0.0/29"]})).await;
+    for (client, status) in [(9, 403), (9, 403), (4, 200), (1, 200), (2, 200), (3, 429), (1, 429), (4, 200)] {
         assert_eq!(guarded.fetch(client, "GET /", &[]).await.status, status, "client {client}");
     }
 }

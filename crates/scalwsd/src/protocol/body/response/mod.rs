@@ -17,7 +17,7 @@ use tokio::time::{Instant, Sleep};
 
 use super::BodyError;
 use super::received::ReceivedBody;
-use crate::budget::{Budget, Cost};
+use crate::budget::{Budget, Charge, Cost};
 use crate::clock;
 use crate::protocol::http1::Connection;
 use compressed::Compressed;
@@ -96,6 +96,32 @@ impl ResponseBody {
         if !self.is_end_stream() {
             crate::budget::spawn(self.skip(Arc::clone(budget)));
         }
+    }
+
+    /// Returns the data and the trailers of a short body. The data counts for `charge` until it is dropped.
+    ///
+    /// # Errors
+    /// Fails if the body fails or has more than `bytes_max`.
+    pub(crate) async fn read_to_end(
+        mut self,
+        bytes_max: usize,
+        charge: &Charge,
+    ) -> Result<(Bytes, Option<HeaderMap>), String> {
+        let mut data = Vec::new();
+        let mut memory = charge.reserve(0);
+        let mut trailers = None;
+        while let Some(frame) = self.frame().await {
+            match frame.map_err(|error| error.to_string())?.into_data() {
+                Ok(chunk) if data.len() + chunk.len() > bytes_max => {
+                    return Err(format!("the response body is larger than {bytes_max} bytes"));
+                }
+                // Copied, because even a chunk of one byte keeps its whole read buffer alive.
+                Ok(chunk) => data.extend_from_slice(&chunk),
+                Err(frame) => trailers = frame.into_trailers().ok(),
+            }
+            memory.resize(data.capacity() as u64);
+        }
+        Ok((memory.move_to(data), trailers))
     }
 
     /// Wraps the body of an upstream response. An `idle_ms` of 0 disables the idle timeout.
@@ -221,6 +247,30 @@ impl Body for ResponseBody {
             ResponseBody::ReadAhead(body) => body.left().map_or_else(SizeHint::new, SizeHint::with_exact),
             ResponseBody::Compressed(_) | ResponseBody::Converted(_) => SizeHint::new(),
             ResponseBody::Upgrade(_) => SizeHint::with_exact(0),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::stream;
+    use http_body_util::StreamBody;
+
+    use super::*;
+    use crate::budget::Limits;
+
+    #[tokio::test]
+    async fn reading_a_body_keeps_no_read_buffer_and_stops_at_the_limit() {
+        let budget = Budget::new(Limits::new(1 << 30, 1024), Arc::default());
+        let charge = budget.pin(Cost::default());
+        for (chunks, expected) in [(100, Some(100)), (101, None)] {
+            let buffer: Arc<[u8]> = Arc::from([0; 4096]);
+            let frames = (0..chunks).map(move |_| {
+                assert_eq!(Arc::strong_count(&buffer), 1, "an earlier chunk is still alive");
+                Ok(Frame::data(Bytes::from_owner(Arc::clone(&buffer)).slice(..1)))
+            });
+            let body = ResponseBody::Converted(StreamBody::new(stream::iter(frames)).boxed_unsync());
+            assert_eq!(body.read_to_end(100, &charge).await.ok().map(|(data, _)| data.len()), expected);
         }
     }
 }

@@ -358,6 +358,7 @@ async fn an_invalid_id_token_starts_no_session() {
         (json!({"iss": "https://evil.example"}), 503),
         (json!({"aud": "other"}), 503),
         (json!({"aud": ["shop", "other"], "azp": "other"}), 503),
+        (json!({"aud": ["shop", "other"]}), 503),
         (json!({"exp": 1}), 503),
         (json!({"sub": null}), 503),
     ] {
@@ -522,19 +523,76 @@ async fn with_satisfy_any_a_route_takes_a_session_or_a_bearer_token() {
 }
 
 #[tokio::test]
-async fn limits_count_by_a_claim_of_the_session_and_apply_to_the_callback() {
+async fn limits_by_a_claim_count_each_user_and_no_callback() {
     let provider = Provider::start().await;
     let mut site = Site::new(&provider).await;
     let rates = [json!({"requests": 1, "seconds": 3600, "burst": 1})];
     let limits = json!({"rates": rates, "status": 429, "key": {"claim": "email"}});
     site.apply(&login_name("t", "sso"), json!({"limits": limits})).await;
-    for email in ["a@example.com", "b@example.com"] {
+    for email in ["a@example.com", "b@example.com", "c@example.com"] {
         provider.state().claims = json!({"email": email});
         let mut browser = Browser::new();
         browser.log_in(&site, &provider).await;
         assert_eq!([browser.call(&site).await, browser.call(&site).await, browser.call(&site).await], [200, 200, 429]);
     }
+}
 
-    assert_eq!(Browser::new().log_in(&site, &provider).await.status, 429);
+#[tokio::test]
+async fn limits_by_address_count_the_callbacks() {
+    let provider = Provider::start().await;
+    let mut site = Site::new(&provider).await;
+    let mut browser = Browser::new();
+    let callback = browser.start_login(&site, &provider, "/app").await.replace("code=", "code=forged");
+    let limits = json!({"rates": [{"requests": 1, "seconds": 3600, "burst": 1}], "status": 429});
+    site.apply(&login_name("t", "sso"), json!({"limits": limits})).await;
+    for status in [401, 401, 429] {
+        assert_eq!(browser.open(&site, &callback).await.status, status);
+    }
     assert_eq!(provider.requests_for("/token"), 2);
+}
+
+#[tokio::test]
+async fn a_subrequest_to_the_callback_starts_no_token_request() {
+    let provider = Provider::start().await;
+    let site = Site::new(&provider).await;
+    let mut browser = Browser::new();
+    let callback = browser.start_login(&site, &provider, "/app").await;
+    let reply = browser.send(&site, &format!("GET {callback}"), &[r#"CDN-Loop: scalws-1; for="192.0.2.1""#]).await;
+    assert_eq!((reply.status, provider.requests_for("/token")), (508, 0));
+}
+
+#[tokio::test]
+async fn only_the_login_sets_its_cookies() {
+    let provider = Provider::start().await;
+    let mut site = Site::new(&provider).await;
+    let forged = "__Host-scalws-0123456789abcdef-0=forged";
+    let response =
+        format!("200 OK\r\nContent-Length: 0\r\nSet-Cookie: a=1\r\nSet-Cookie: {forged}\r\nSet-Cookie: ={forged}");
+    site.guarded.app_responds(response.leak()).await;
+    let mut protected = RouteAction { policies: vec![login_name("t", "sso")], ..open_route() };
+    protected.response_headers.add.push(("set-cookie".to_owned(), forged.to_owned()));
+    site.guarded.routes(vec![("/app", protected), ("/", open_route())]).await;
+
+    let mut browser = Browser::new();
+    assert_eq!(lines(&browser.open(&site, "/blog").await, "set-cookie"), ["a=1"]);
+    let redirect = browser.open(&site, "/app").await;
+    assert!(matches!(lines(&redirect, "set-cookie")[..], [line] if line.contains("-id=")), "{redirect:?}");
+}
+
+#[tokio::test]
+async fn the_session_of_a_user_who_lacks_a_required_claim_lasts_a_minute() {
+    let provider = Provider::start().await;
+    let mut site = Site::new(&provider).await;
+    for (group, lifetime) in [("staff", "Max-Age=3600;"), ("admins", "Max-Age=60;")] {
+        site.set("requiredClaims", json!([{"claim": "groups", "values": [group]}])).await;
+        let reply = Browser::new().log_in(&site, &provider).await;
+        assert!(lines(&reply, "set-cookie")[0].contains(lifetime), "{reply:?}");
+    }
+}
+
+#[tokio::test]
+async fn another_issuer_with_the_same_discovery_url_does_not_inherit_the_metadata() {
+    let (_provider, mut site, _) = logged_in().await;
+    site.set("issuer", json!("https://id.example/")).await;
+    assert_eq!(Browser::new().open(&site, "/app").await.status, 503);
 }
