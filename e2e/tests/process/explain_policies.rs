@@ -67,9 +67,21 @@ fn explain_says_what_an_external_service_gets() -> Result<()> {
     shop.write("shop/guarded.yaml", &format!("{ingress}---{FIREWALL}"))?;
     let line = format!("explain a.test --dir {} --echo -o wide", shop.manifests().display());
     let text = operator.run(&line, 0, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
-    let wanted = "times out after 500 ms; the service gets the body, and more than 1024 bytes return 413";
-    ensure!(text.contains(wanted), "{text}");
+    let wanted = "times out after 500ms; the service gets the body, and more than 1024 bytes return 413";
+    ensure!(text.contains(wanted) && text.contains("gets the status that the service chooses"), "{text}");
     Ok(())
+}
+
+#[test]
+fn explain_shows_how_long_an_auth_url_is_cached() -> Result<()> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    let annotations = ["url: 'http://id.test/'", "cache-key: $host", "cache-duration: '200 10m, 401 90s'"];
+    let annotations = annotations.map(|it| format!("nginx.ingress.kubernetes.io/auth-{it}")).join(", ");
+    let annotated = format!("metadata: {{annotations: {{{annotations}}}, ");
+    let ingress = ingress("shop", "cached", "a.test", "web", 80).replacen("metadata: {", &annotated, 1);
+    shop.write("shop/cached.yaml", &ingress)?;
+    let line = format!("explain a.test --dir {} --echo -o wide", shop.manifests().display());
+    operator.run(&line, 0, &["caches 200 for 10m, 401 for 90s"]).map(drop)
 }
 
 const LEVELS: &str = "
@@ -104,12 +116,12 @@ fn explain_names_the_level_that_supplied_each_setting() -> Result<()> {
     let line = format!("explain a.test --dir {} --echo", shop.manifests().display());
     let text = operator.run(&line, 0, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
     for wanted in [
-        "connect RoutePolicy/shop/defaults 2000 ms; set by a policy of the Gateway",
+        "connect RoutePolicy/shop/defaults 2s; set by a policy of the Gateway",
         "idle RoutePolicy/shop/app off; set by a policy of the route",
     ] {
         ensure!(text.contains(wanted), "{wanted}: {text}");
     }
-    operator.run(&format!("{line} -o wide"), 0, &["backoff 25 ms; set by the route's own fields"]).map(drop)
+    operator.run(&format!("{line} -o wide"), 0, &["backoff 25ms; set by the route's own fields"]).map(drop)
 }
 
 #[test]
@@ -120,7 +132,7 @@ fn explain_shows_the_options_of_a_policy() -> Result<()> {
     let options = [
         ("limits: {allClients: true, concurrent: 9}", "9 concurrent, for all clients together"),
         ("jwt: {issuer: i, skipAudienceCheck: true, jwks: {url: 'https://id.test/'}}", "audience NOT checked"),
-        ("slowStartSeconds: 60", "slow start RoutePolicy/shop/options 60 s"),
+        ("slowStartSeconds: 60", "slow start RoutePolicy/shop/options 1m"),
         ("ejectAfterErrors: 5", "ejection RoutePolicy/shop/options after 5 consecutive 5xx"),
         ("backendAddress: Endpoints", "backend address RoutePolicy/shop/options endpoints"),
         (
@@ -134,6 +146,41 @@ fn explain_shows_the_options_of_a_policy() -> Result<()> {
     let line = format!("explain a.test --dir {} --echo -o wide", shop.manifests().display());
     let text = operator.run(&line, 0, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
     for (_, wanted) in options {
+        ensure!(text.contains(wanted), "{wanted}: {text}");
+    }
+    Ok(())
+}
+
+const INEFFECTIVE: &str = "
+apiVersion: v1
+kind: Service
+metadata: {name: meshed, namespace: shop}
+spec: {clusterIP: 10.96.0.9, ports: [{port: 80}]}
+---
+apiVersion: scalws.io/v1alpha1
+kind: RoutePolicy
+metadata: {name: mesh, namespace: shop}
+spec:
+  backendAddress: ClusterIP
+  slowStartSeconds: 60
+  ejectAfterErrors: 5
+  errorPages: {statusCodes: [503], backendRef: {name: gone, port: 80}}
+";
+
+#[test]
+fn explain_says_which_options_have_no_effect() -> Result<()> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    let annotated = "metadata: {annotations: {scalws.io/policy: mesh}, ";
+    let ingress = ingress("shop", "meshed", "a.test", "meshed", 80).replacen("metadata: {", annotated, 1);
+    shop.write("shop/meshed.yaml", &format!("{ingress}---{INEFFECTIVE}"))?;
+    let line = format!("explain a.test --dir {} --echo -o wide", shop.manifests().display());
+    let text = operator.run(&line, 0, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
+    for wanted in [
+        "slow start RoutePolicy/shop/mesh does not apply to a cluster IP",
+        "ejection RoutePolicy/shop/mesh does not apply to a cluster IP",
+        "error pages RoutePolicy/shop/mesh none (turned off, gRPC, or an unusable Service)",
+        "ServiceNotFound of RoutePolicy/shop/mesh",
+    ] {
         ensure!(text.contains(wanted), "{wanted}: {text}");
     }
     Ok(())

@@ -174,7 +174,7 @@ fn the_banner_and_the_commands_describe_gateway_objects_as_written() -> Result<(
         ("explain lost.test", "Rejected of HTTPRoute/shop/lost"),
         (&format!("explain a.test:{https}"), "serves https; use https://"),
         (post, "headers request sets x-key"),
-        (post, "timeouts request 2000 ms"),
+        (post, "timeouts request 2s"),
         (post, "retries up to 3 after a connection error, "),
         ("status", "HTTPRoute/shop/tls degraded 0/2"),
         ("why backendtlspolicy/used -n shop", "live on 2 of 2"),

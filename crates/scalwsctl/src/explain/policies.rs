@@ -10,7 +10,7 @@ use config::{
 use router::{Check, CheckedRequest, EarlyResponse, Networks, Pending, Reason, RequestInfo, cors};
 
 use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
-use crate::output::count;
+use crate::output::{count, format_millis};
 
 /// A live policy.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ impl<'a> Explainer<'a> {
             let result = checks.run(check, request);
             match check {
                 Check::Route if result.is_ok() => self.list(policies),
-                Check::Route | Check::Limits(_) | Check::ClaimLimits(_) => {}
+                Check::Route | Check::Limits(_) | Check::LimitsAfterAccess(_) => {}
                 Check::DenyList(at) => self.deny_list(policies[at], info.client),
                 Check::Preflight => self.cors(checks.cors_policy().map(|at| policies[at]), info),
                 Check::Rules(at) => self.rules(policies[at], result.as_ref().err()),
@@ -245,9 +245,10 @@ impl<'a> Explainer<'a> {
         let service = pool.as_ref().map_or("a route of this host", |pool| &pool.name);
         let denial = if external.ext_authz.is_some() { "its denial" } else { "a 403" };
         let mut detail = format!("calls {service}; {denial} is forwarded and a failure returns 500");
-        detail.extend(external.timeout_ms.map(|ms| format!("; times out after {ms} ms")));
+        detail.extend(external.timeout_ms.map(|ms| format!("; times out after {}", format_millis(ms.into()))));
         if let Some(cache) = &external.cache {
-            let lifetimes = cache.lifetimes_ms.iter().map(|(status, ms)| format!("{status} for {ms} ms"));
+            let lifetimes =
+                cache.lifetimes_ms.iter().map(|(status, ms)| format!("{status} for {}", format_millis(*ms)));
             detail.push_str(&format!("; caches {}", Vec::from_iter(lifetimes).join(", ")));
         }
         detail.extend(external.ext_authz.as_ref().map(|settings| format!("; {}", forwarded_body(settings))));
@@ -261,7 +262,9 @@ impl<'a> Explainer<'a> {
         }
         let otherwise = match &external.signin {
             Some(url) => Outcome::Redirect { status: 302, location: info.url(url) },
-            None => Outcome::response(Reason::External, 401, "denied by the authentication service"),
+            None => {
+                Outcome::response(Reason::External, 401, "the authentication service denies it and chooses the status")
+            }
         };
         Ok(Condition { any_of: vec![Need::Approval], otherwise })
     }
@@ -284,7 +287,7 @@ fn forwarded_body(settings: &ExtAuthz) -> String {
     match settings.body_bytes {
         0 => "the service gets no body".to_owned(),
         bytes if settings.partial_body => {
-            format!("the service gets the first {bytes} bytes of the body, except with gRPC")
+            format!("the service gets the first {bytes} bytes of the body, except for gRPC requests")
         }
         bytes => format!("the service gets the body, and more than {bytes} bytes return 413"),
     }

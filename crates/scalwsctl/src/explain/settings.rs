@@ -2,11 +2,12 @@
 //! and compression, each with the level that supplied it.
 
 use config::{
-    Action, Balancing, Compression, ForwardAction, HeaderChanges, Level, ObjectRef, Piece, RouteAction, Setting, Share,
-    Timeouts,
+    Action, Balancing, Compression, ForwardAction, HeaderChanges, Level, ObjectRef, Piece, RouteAction, Setting,
+    SettingSource, Share, Timeouts,
 };
 
 use super::{Explainer, Stage};
+use crate::output::format_millis;
 
 impl Explainer<'_> {
     pub(super) fn settings(&mut self, route: &RouteAction) {
@@ -33,39 +34,62 @@ impl Explainer<'_> {
             // A level may have set the value that is also the default.
             let is_set = has_source(route, setting);
             let limit = limit.or(is_set.then_some(default_ms));
-            let limit = limit.filter(|limit| *limit > 0).map(|limit| format!("{limit} ms"));
+            let limit = limit.filter(|limit| *limit > 0).map(format_millis);
             self.setting(route, setting, Stage::Timeouts, name, limit);
         }
         let name = format!("up to {}", forward.retries);
         self.setting(route, Setting::Retry, Stage::Retries, &name, retries(forward));
-        // The step of the pool shows the algorithm too.
-        if has_source(route, Setting::LoadBalancing) {
-            let algorithm = Some(balancing(&forward.options.balancing));
-            self.setting(route, Setting::LoadBalancing, Stage::Settings, "load balancing", algorithm);
-        }
-        let seconds = forward.options.slow_start_seconds;
-        let slow_start = (seconds > 0).then(|| format!("{seconds} s"));
-        self.setting(route, Setting::SlowStart, Stage::Settings, "slow start", slow_start);
-        let errors = forward.options.eject_after_errors;
-        let ejection = (errors > 0).then(|| format!("after {errors} consecutive 5xx"));
-        self.setting(route, Setting::EjectAfterErrors, Stage::Settings, "ejection", ejection);
+        self.endpoint_selection(route, forward);
         if has_source(route, Setting::BackendAddress) {
             let has_cluster_ip = forward.shares.iter().filter_map(Share::pool).any(translate::uses_cluster_ip);
             let address = if has_cluster_ip { "cluster IP" } else { "endpoints" };
             self.setting(route, Setting::BackendAddress, Stage::Settings, "backend address", Some(address.to_owned()));
         }
-        // The step of the error backend shows the statuses.
-        if has_source(route, Setting::ErrorPages) {
-            let backend = forward.options.error_pages.as_ref().map(|pages| self.resources.pool(&pages.pool).name);
-            self.setting(route, Setting::ErrorPages, Stage::Settings, "error pages", backend);
-        }
+        self.error_pages(route, forward);
         let compression = forward.options.compression.as_deref().and_then(compression);
         self.setting(route, Setting::Compression, Stage::Settings, "compression", compression);
     }
 
+    /// Records the settings that choose among the endpoints of a pool.
+    fn endpoint_selection(&mut self, route: &RouteAction, forward: &ForwardAction) {
+        let options = &forward.options;
+        // The step of the pool shows the algorithm too.
+        let algorithm = has_source(route, Setting::LoadBalancing).then(|| balancing(&options.balancing));
+        let seconds = options.slow_start_seconds;
+        let slow_start = (seconds > 0).then(|| format_millis(u64::from(seconds) * 1000));
+        let errors = options.eject_after_errors;
+        let ejection = (errors > 0).then(|| format!("after {errors} consecutive 5xx"));
+
+        let canary = options.canary.iter().map(|canary| &canary.pool);
+        let pools: Vec<_> = forward.shares.iter().filter_map(Share::pool).chain(canary).collect();
+        let has_only_cluster_ips = !pools.is_empty() && pools.into_iter().all(translate::uses_cluster_ip);
+        for (setting, name, mut value) in [
+            (Setting::LoadBalancing, "load balancing", algorithm),
+            (Setting::SlowStart, "slow start", slow_start),
+            (Setting::EjectAfterErrors, "ejection", ejection),
+        ] {
+            if has_only_cluster_ips && value.is_some() {
+                value = Some("does not apply to a cluster IP".to_owned());
+            }
+            self.setting(route, setting, Stage::Settings, name, value);
+        }
+    }
+
+    /// Records where the error pages come from. The step of the error backend shows the statuses.
+    fn error_pages(&mut self, route: &RouteAction, forward: &ForwardAction) {
+        let Some(source) = source_of(route, Setting::ErrorPages) else { return };
+        let backend = match &forward.options.error_pages {
+            Some(pages) => self.resources.pool(&pages.pool).name,
+            // A tenant sees neither the policy nor the pages of another namespace.
+            None if source.policy.is_none() => return,
+            None => "none (turned off, gRPC, or an unusable Service)".to_owned(),
+        };
+        self.setting(route, Setting::ErrorPages, Stage::Settings, "error pages", Some(backend));
+    }
+
     /// Records a setting with its source. Without a `value`, it is shown only if a level has set it.
     fn setting(&mut self, route: &RouteAction, setting: Setting, stage: Stage, name: &str, value: Option<String>) {
-        let Some(source) = route.sources.iter().find(|source| source.settings.contains(&setting)) else {
+        let Some(source) = source_of(route, setting) else {
             if let Some(value) = value {
                 self.record(stage, name, &[], value);
             }
@@ -102,8 +126,12 @@ impl Explainer<'_> {
     }
 }
 
+fn source_of(route: &RouteAction, setting: Setting) -> Option<&SettingSource> {
+    route.sources.iter().find(|source| source.settings.contains(&setting))
+}
+
 fn has_source(route: &RouteAction, setting: Setting) -> bool {
-    route.sources.iter().any(|source| source.settings.contains(&setting))
+    source_of(route, setting).is_some()
 }
 
 fn retries(ForwardAction { retries, options, .. }: &ForwardAction) -> Option<String> {
@@ -111,7 +139,8 @@ fn retries(ForwardAction { retries, options, .. }: &ForwardAction) -> Option<Str
     let failures = [(retry.on_error, "a connection error"), (retry.on_timeout, "a timeout")];
     let mut causes: Vec<_> = failures.iter().filter(|(is_on, _)| *is_on).map(|(_, it)| (*it).to_owned()).collect();
     causes.extend(retry.on_status.iter().map(|status| format!("status {status}")));
-    let backoff = if retry.backoff_ms > 0 { format!("; backoff {} ms", retry.backoff_ms) } else { String::new() };
+    let backoff =
+        if retry.backoff_ms > 0 { format!("; backoff {}", format_millis(retry.backoff_ms)) } else { String::new() };
     (*retries > 0 && !causes.is_empty()).then(|| format!("after {}{backoff}", causes.join(", ")))
 }
 

@@ -75,6 +75,16 @@ pub fn format_duration(time: Duration) -> String {
     }
 }
 
+/// Formats a configured duration without rounding, such as `10m`, `90s` or `1500ms`.
+pub(crate) fn format_millis(ms: u64) -> String {
+    for (unit, unit_ms) in [("h", 3_600_000), ("m", 60_000), ("s", 1_000)] {
+        if ms >= unit_ms && ms.is_multiple_of(unit_ms) {
+            return format!("{}{unit}", ms / unit_ms);
+        }
+    }
+    format!("{ms}ms")
+}
+
 /// Formats a count, such as `1 pod` or `2 pods`.
 pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })

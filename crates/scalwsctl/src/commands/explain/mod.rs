@@ -183,6 +183,14 @@ impl Report {
         if !is_routed && self.explanation.outcomes.iter().any(|branch| branch.outcome.is_error()) {
             objects.extend(refused_routes);
         }
+
+        // The route has no warning if a setting of its policy has no effect.
+        let settings = self.explanation.steps.iter().filter(|step| step.stage == Stage::Settings);
+        for policy in settings.flat_map(|step| &step.from) {
+            if !objects.contains(policy) {
+                objects.push(policy.clone());
+            }
+        }
         objects
     }
 

@@ -1,5 +1,6 @@
 //! Renders an explanation as text: outcomes, steps, then warnings.
 
+use router::Reason;
 use status::AgentLiveness;
 
 use super::Report;
@@ -80,6 +81,12 @@ fn condition(Condition { any_of, otherwise }: &Condition) -> String {
         Need::Approval => "the authentication service allows it",
     });
     let otherwise = match otherwise {
+        Outcome::Response { status, reason, .. } if *reason == Reason::Oidc.code() => {
+            format!("gets 302 to the provider if it is a page navigation, or else {status} [{reason}]")
+        }
+        Outcome::Response { status, reason, .. } if *reason == Reason::External.code() => {
+            format!("gets the status that the service chooses, such as {status} [{reason}]")
+        }
         Outcome::Response { status, reason, .. } => format!("gets {status} [{reason}]"),
         other => sentence(other, false),
     };
@@ -126,6 +133,13 @@ mod tests {
     use super::super::Warning;
     use super::*;
     use crate::explain::Explanation;
+
+    #[test]
+    fn a_login_redirects_page_navigations() {
+        let otherwise = Outcome::Response { status: 401, reason: Reason::Oidc.code(), why: String::new() };
+        let text = condition(&Condition { any_of: vec![Need::Session], otherwise });
+        assert!(text.contains("gets 302 to the provider if it is a page navigation, or else 401"), "{text}");
+    }
 
     #[test]
     fn fields_are_sanitized_and_lagging_proxies_are_listed() {

@@ -596,12 +596,12 @@ fn routes_keep_the_forwarding_settings_of_policies_and_the_read_timeout_that_ove
         "apiVersion": "scalws.io/v1alpha1", "kind": "RoutePolicy", "metadata": {"namespace": "a", "name": "slow"},
         "spec": {"timeouts": {"connectSeconds": 9, "idleSeconds": 30}},
     });
-    for (annotations, idle) in [(&[][..], "30000 ms"), (&[("proxy-read-timeout", "60")], "60000 ms")] {
+    for (annotations, idle) in [(&[][..], "30s"), (&[("proxy-read-timeout", "60")], "1m")] {
         let mut ingress = at("a/web", "/", annotations);
         ingress["metadata"]["annotations"]["scalws.io/policy"] = json!("slow");
         let converted = convert(&[policy.clone(), ingress]);
         assert!(converted.kinds().contains("HTTPRoute"), "{}", converted.said("gateway"));
-        assert!(converted.setting("http://h.test/", "connect").starts_with("9000 ms"));
+        assert!(converted.setting("http://h.test/", "connect").starts_with("9s"));
         assert!(converted.setting("http://h.test/", "idle").starts_with(idle), "{annotations:?}");
     }
 }
