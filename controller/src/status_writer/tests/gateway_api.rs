@@ -278,6 +278,20 @@ async fn a_route_policy_gets_conditions_and_is_live_where_it_is_used() {
 }
 
 #[tokio::test]
+async fn a_route_policy_with_only_forwarding_settings_is_live_where_it_is_used() {
+    let targets = json!([{ "group": gateway_types::GROUP, "kind": "HTTPRoute", "name": "r" }]);
+    let mut policy = object("RoutePolicy", "p", json!({ "targetRefs": targets, "slowStartSeconds": 20 }));
+    policy["apiVersion"] = "scalws.io/v1alpha1".into();
+    let fixture = Fixture::with([gateway(&["one"]), route("r", &["gate"]), policy], []).await;
+    until("it is accepted", || summary(&fixture.status("RoutePolicy", "p"), "Accepted") == "True Accepted 1").await;
+
+    fixture.applies("a", Vec::new());
+    let id = ObjectId::new(ObjectKind::RoutePolicy, NamespacedName::new(&fleet().namespace, "p"));
+    let liveness = fixture.publisher.report.read(|report| report.liveness(&id, &fixture.publisher.fleets, 0));
+    assert_eq!(liveness.map(|it| (it.live, it.of)), Some((1, 2)));
+}
+
+#[tokio::test]
 async fn a_gateway_does_not_wait_behind_its_routes() {
     let routes = (0..40).map(|number| route(&format!("r{number}"), &["gate"]));
     let hang = Fault::of(&resource("HTTPRoute"), Effect::Hang).verb(Verb::Patch);

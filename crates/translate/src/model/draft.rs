@@ -85,6 +85,9 @@ pub struct Draft {
     /// The fleets that the object belongs to, sorted.
     pub fleets: Box<[FleetName]>,
     /// The resources that must be live for the object to be live, sorted.
+    ///
+    /// Each RoutePolicy that the object uses is listed, so that its users can be found, although a policy with only
+    /// forwarding settings has no resource.
     pub resources: Box<[(FleetName, ResourceId)]>,
     /// The hosts that need an ACME certificate, sorted.
     pub certificate_requests: Box<[CertificateRequest]>,

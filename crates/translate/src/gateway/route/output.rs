@@ -23,7 +23,7 @@ use crate::model::{
     BackendRef, Condition, Draft, Finding, GatewayStatus, HostKey, ParentDraft, Severity, SharedResources, reasons,
 };
 use crate::objects::{NamespacedName, ObjectId, ObjectKind};
-use crate::references::route_policy::redirect_uri_note;
+use crate::references::route_policy::{redirect_uri_note, route_policy_resource};
 use crate::tenancy::owner::Conflict;
 use crate::tenancy::port_claims::{ListenerMode, Section};
 use crate::tenancy::port_owner::{Decision, PortOwner};
@@ -147,8 +147,7 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
         let slots = outcome.map(|placed| placed.slots).unwrap_or_default();
         let served = slots.iter().map(|slot| &builder.placements[slot]).filter(|one| one.closed.is_none());
         let served: BTreeSet<_> = served.map(|one| one.variant).collect();
-        let mut resources: BTreeSet<_> =
-            served.iter().flat_map(|at| builder.variants[*at].rules.shared.ids()).collect();
+        let mut resources: BTreeSet<_> = served.iter().flat_map(|at| builder.variants[*at].resources()).collect();
         for slot @ (fleet, host, _, port) in slots {
             let listener = ResourceId { kind: Kind::Listener, name: port.to_name() };
             let host = HostKey { fleet: fleet.clone(), domain: host.clone() }.resource_id(port);
@@ -188,6 +187,11 @@ pub(crate) fn output(view: &dyn RouteView, route: &Route, findings: Vec<Finding>
 }
 
 impl Variant<'_> {
+    /// Returns its part of [`Draft::resources`], possibly with duplicates.
+    fn resources(&self) -> impl Iterator<Item = ResourceId> {
+        self.rules.shared.ids().chain(self.backends.route_policies.iter().map(route_policy_resource))
+    }
+
     fn findings(&self) -> impl Iterator<Item = Finding> {
         let is_dropped = |problem: &&Problem| self.rules.dropped.iter().any(|dropped| dropped.field == problem.field);
         let unresolved = self.backends.unresolved.iter().filter(move |problem| !is_dropped(problem));

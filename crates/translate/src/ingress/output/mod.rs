@@ -32,7 +32,7 @@ use crate::collections::{SmallMap, SmallSet};
 use crate::model::{BackendRef, Draft, Finding, HostKey, Served, Severity, SharedResources, reasons};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
 use crate::references::pool::Server;
-use crate::references::route_policy::redirect_uri_note;
+use crate::references::route_policy::{redirect_uri_note, route_policy_resource};
 
 /// Read access to the results of all earlier stages.
 pub(crate) trait OutputView: HostView {
@@ -196,7 +196,14 @@ impl<'a> Builder<'a> {
         // Warnings come first. The sort is stable, which preserves field order.
         self.findings.sort_by_key(|finding| finding.severity);
         debug_assert!(Severity::Warning < Severity::Note);
+
         self.resources.extend(self.shared.ids());
+        if !refused && !self.fragments.is_empty() {
+            for (_, policy) in self.resolved.forwarding() {
+                let (namespace, name) = &policy.policy;
+                self.resources.insert(route_policy_resource(&NamespacedName::new(namespace, name)));
+            }
+        }
         let resources = fleet.iter().flat_map(|fleet| self.resources.iter().map(|id| (fleet.clone(), id.clone())));
         let draft = Draft {
             certificate_requests,
