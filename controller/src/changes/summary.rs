@@ -8,7 +8,7 @@ use serde_json::Value;
 use status::{Effect, EffectKind, namespace_of};
 use translate::FleetName;
 
-use super::fields::changed_fields;
+use super::fields::{changed_fields, changed_route_fields};
 use super::routes::{Budget, Lookup, Protections, Route, RouteKey, Routes, read};
 
 struct Summary<'a> {
@@ -103,7 +103,7 @@ impl Summary<'_> {
                 add(EffectKind::RouteRedirected, format!("goes to {} instead of {}", new.target, old.target));
             }
             (Some(old), Some(new)) if old.action != new.action => {
-                let fields = changed_fields(&old.action, &new.action);
+                let fields = changed_route_fields(old.action.as_ref(), new.action.as_ref());
                 if fields != "policies" || lost.is_empty() && gained.is_empty() {
                     add(EffectKind::Changed, format!("changed {fields}"));
                 }

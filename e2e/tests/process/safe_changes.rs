@@ -252,6 +252,31 @@ fn diff_predicts_an_edit_and_why_and_history_name_it_without_its_secrets() -> Re
     Ok(())
 }
 
+#[test]
+fn why_and_diff_cover_a_policy_with_only_forwarding_settings() -> Result<()> {
+    let policy = |spec: &str| {
+        let head = "apiVersion: scalws.io/v1alpha1\nkind: RoutePolicy\nmetadata: {name: p, namespace: shop}";
+        format!("{head}\nspec: {{timeouts: {{connectSeconds: 2}}, {spec}}}\n")
+    };
+    let fixture = Fixture::start(1)?;
+    fixture.shop.write("policy.yaml", &policy(""))?;
+    fixture.shop.write("app-0.yaml", &app(0).replace("shop}", "shop, annotations: {scalws.io/policy: p}}"))?;
+    fixture.up.wait()?;
+    fixture.ctl("why routepolicy/p -n shop", 0, &["live on 1 of 1 proxies"])?;
+
+    let file = fixture.operator.home().join("new.yaml");
+    for (field, value) in [
+        ("slowStartSeconds", "20"),
+        ("ejectAfterErrors", "5"),
+        ("errorPages", "{statusCodes: [503], backendRef: {name: web, port: 80}}"),
+    ] {
+        std::fs::write(&file, policy(&format!("{field}: {value}")))?;
+        let wanted = format!("changed action.forward.options.{field}");
+        fixture.ctl(&format!("diff -f {}", file.display()), 1, &[&wanted])?;
+    }
+    Ok(())
+}
+
 /// These tests limit how long a change may affect traffic.
 mod serial {
     use super::*;
