@@ -11,6 +11,9 @@ const METRIC_PREFIX: &str = "nginx_ingress_controller_";
 /// The checks for which Flagger has built-in queries.
 const FLAGGER_CHECKS: [&str; 2] = ["request-success-rate", "request-duration"];
 
+const FOR_RELEASES: &str = "use the templates in docs/guides/canary-releases.md";
+const FOR_QUERIES: &str = "see the table of metrics in docs/guides/migrate-differences.md";
+
 /// A kind whose objects may query metrics.
 pub(super) struct QueryingKind {
     name: &'static str,
@@ -18,35 +21,52 @@ pub(super) struct QueryingKind {
     pub(super) path: &'static str,
     /// What happens without data.
     consequence: &'static str,
+    advice: &'static str,
 }
 
-/// The kinds of Flagger, Argo Rollouts, KEDA and the Prometheus Operator.
-pub(super) const KINDS: [QueryingKind; 6] = [
-    QueryingKind { name: "Canary", path: "/apis/flagger.app/v1beta1/canaries", consequence: "its releases halt" },
+/// The kinds of Flagger, Argo Rollouts, KEDA, Kubernetes and the Prometheus Operator.
+pub(super) const KINDS: [QueryingKind; 7] = [
+    QueryingKind {
+        name: "Canary",
+        path: "/apis/flagger.app/v1beta1/canaries",
+        consequence: "its releases halt",
+        advice: FOR_RELEASES,
+    },
     QueryingKind {
         name: "MetricTemplate",
         path: "/apis/flagger.app/v1beta1/metrictemplates",
         consequence: "the releases that use it halt",
+        advice: FOR_RELEASES,
     },
     QueryingKind {
         name: "AnalysisTemplate",
         path: "/apis/argoproj.io/v1alpha1/analysistemplates",
         consequence: "its analyses get no data",
+        advice: FOR_RELEASES,
     },
     QueryingKind {
         name: "ClusterAnalysisTemplate",
         path: "/apis/argoproj.io/v1alpha1/clusteranalysistemplates",
         consequence: "its analyses get no data",
+        advice: FOR_RELEASES,
     },
     QueryingKind {
         name: "ScaledObject",
         path: "/apis/keda.sh/v1alpha1/scaledobjects",
         consequence: "its workload no longer scales with traffic",
+        advice: FOR_QUERIES,
+    },
+    QueryingKind {
+        name: "HorizontalPodAutoscaler",
+        path: "/apis/autoscaling/v2/horizontalpodautoscalers",
+        consequence: "its workload no longer scales with traffic",
+        advice: FOR_QUERIES,
     },
     QueryingKind {
         name: "PrometheusRule",
         path: "/apis/monitoring.coreos.com/v1/prometheusrules",
         consequence: "its rules get no data",
+        advice: FOR_QUERIES,
     },
 ];
 
@@ -60,7 +80,8 @@ pub(super) struct MetricUser {
 impl MetricUser {
     /// Returns `None` for any other object.
     pub(super) fn of(object: &Value) -> Option<MetricUser> {
-        let QueryingKind { name: kind, consequence, .. } = KINDS.iter().find(|kind| object["kind"] == kind.name)?;
+        let QueryingKind { name: kind, consequence, advice, .. } =
+            KINDS.iter().find(|kind| object["kind"] == kind.name)?;
         let spec = &object["spec"];
         if !spec.to_string().contains(METRIC_PREFIX) && !has_builtin_flagger_check(spec) {
             return None;
@@ -70,7 +91,7 @@ impl MetricUser {
         let name = text(&object["metadata"]["name"]);
         let reference =
             if namespace.is_empty() { format!("{kind}/{name}") } else { format!("{kind}/{namespace}/{name}") };
-        let message = format!("{reference} queries {METRIC_PREFIX}*, so {consequence}; query scalwsd_route_* instead");
+        let message = format!("{reference} queries {METRIC_PREFIX}*, so {consequence}; {advice}");
         Some(MetricUser { namespace, remark: Remark::new(Compatibility::NeedsDecision, TOPIC, message) })
     }
 }

@@ -453,6 +453,7 @@ fn objects_that_query_the_metrics_of_ingress_nginx_need_a_decision() {
         ("AnalysisTemplate", query.clone(), true),
         ("MetricTemplate", query.clone(), true),
         ("ScaledObject", query.clone(), true),
+        ("HorizontalPodAutoscaler", query.clone(), true),
         ("PrometheusRule", query, true),
         ("PrometheusRule", json!({"expr": "scalwsd_route_requests_total"}), false),
         ("Canary", canary("nginx", builtin.clone()), true),
@@ -466,6 +467,9 @@ fn objects_that_query_the_metrics_of_ingress_nginx_need_a_decision() {
         let report = assess(&inventory, None);
         assert_eq!(reported(&report, "nginx-metrics"), is_reported.then_some(NeedsDecision), "{kind} {spec}");
         assert_eq!(text(&report, false).contains(&format!("{kind}/b/x")), is_reported, "{kind} {spec}");
+        let is_for_releases = matches!(kind, "Canary" | "MetricTemplate" | "AnalysisTemplate");
+        let guide = if is_for_releases { "canary-releases.md" } else { "migrate-differences.md" };
+        assert_eq!(text(&report, false).contains(guide), is_reported, "{kind} {spec}");
 
         let of_a = MigrateArguments { namespace: Some("a".to_owned()), ..MigrateArguments::default() };
         assert_eq!(reported(&assess_with(&inventory, &of_a, None, false), "nginx-metrics"), None);
