@@ -68,6 +68,20 @@ impl ServiceInfo {
         Some((name, address::refused_name(name).or(of_fleet)?))
     }
 
+    /// Describes a failure of [`ServiceInfo::find`], to follow the name of the Service.
+    pub(crate) fn lacks_port(&self, wanted: &PortRef) -> String {
+        let describe = |port: &ServicePort| {
+            let protocol = if port.is_tcp() { "" } else { " (not TCP)" };
+            if port.name.is_empty() {
+                format!("{}{protocol}", port.port)
+            } else {
+                format!("{} {}{protocol}", port.name, port.port)
+            }
+        };
+        let ports: Vec<_> = self.ports.iter().map(describe).collect();
+        format!("has no TCP port {wanted} (available: {})", ports.join(", "))
+    }
+
     /// Finds a port by number or name. Like ingress-nginx, falls back to `targetPort`, which many manifests use.
     pub(crate) fn find(&self, wanted: &PortRef) -> Option<PortMatch> {
         let tcp = || self.ports.iter().filter(|port| port.is_tcp());

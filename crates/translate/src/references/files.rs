@@ -96,10 +96,17 @@ fn oidc_credentials(client_secret: &[u8], cookie_key: Option<&[u8]>) -> Result<B
     if !(1..=BYTES_MAX).contains(&client_secret.len()) {
         return Err(format!("{} must have 1 to {BYTES_MAX} bytes", Secret::CLIENT_SECRET));
     }
-    let cookie_key = cookie_key.unwrap_or_default();
+
+    let advice = "create them with `openssl rand -base64 32`";
+    let Some(cookie_key) = cookie_key else {
+        return Err(format!(
+            "the key {} is missing or empty, and must have random bytes; {advice}",
+            Secret::COOKIE_KEY
+        ));
+    };
     if !(Oidc::COOKIE_KEY_BYTES_MIN..=BYTES_MAX).contains(&cookie_key.len()) {
         return Err(format!(
-            "{} must have {} to {BYTES_MAX} random bytes; create them with `openssl rand -base64 32`",
+            "{} must have {} to {BYTES_MAX} random bytes; {advice}",
             Secret::COOKIE_KEY,
             Oidc::COOKIE_KEY_BYTES_MIN
         ));

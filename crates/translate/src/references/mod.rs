@@ -58,11 +58,13 @@ pub(crate) fn default_target(
     refuses_external_names: bool,
 ) -> Result<Target, (&'static str, String)> {
     let info = view.backend(service).ok_or_else(|| (reasons::SERVICE_NOT_FOUND, "does not exist".to_owned()))?;
-    let port = match number {
-        Some(number) => info.find(&PortRef { number, ..PortRef::default() }).map(|found| found.port),
-        None => info.ports.iter().find(|port| port.is_tcp()).map(|port| port.port),
+    let port = if let Some(number) = number {
+        let wanted = PortRef { number, ..PortRef::default() };
+        info.find(&wanted).ok_or_else(|| (reasons::PORT_NOT_FOUND, info.lacks_port(&wanted)))?.port
+    } else {
+        let first = info.ports.iter().find(|port| port.is_tcp());
+        first.ok_or_else(|| (reasons::PORT_NOT_FOUND, "has no TCP port".to_owned()))?.port
     };
-    let port = port.ok_or_else(|| (reasons::PORT_NOT_FOUND, "has no matching TCP port".to_owned()))?;
     if info.refused_external_name(refuses_external_names).is_some() {
         let why = "has an external name that is forbidden, or not allowed by tenancy.externalNames";
         return Err((reasons::EXTERNAL_NAME_REFUSED, why.to_owned()));

@@ -26,8 +26,8 @@ pub(crate) struct RoutePolicy {
     pub(crate) key: NamespacedName,
     /// The error has the field and the problem.
     pub(crate) compiled: Result<Arc<Compiled>, String>,
-    /// The servers of its URLs. Their pools depend on the fleet, so [`RoutePolicy::bind`] adds them.
-    pub(crate) targets: Vec<SubrequestTarget>,
+    /// The field and server of each URL. Their pools depend on the fleet, so [`RoutePolicy::bind`] adds them.
+    pub(crate) targets: Vec<(String, SubrequestTarget)>,
 }
 
 /// The policies whose `targetRefs` name one object, by `sectionName`, oldest first. Includes invalid policies.
@@ -42,8 +42,8 @@ pub(crate) struct Compiled {
     pub(crate) auth_request_headers: Vec<(String, Template)>,
     /// The names of the response headers that are changed, in lower case.
     pub(crate) response_header_names: Vec<String>,
-    /// The servers of the authentication service and the key set.
-    pub(crate) servers: Vec<Server>,
+    /// The servers of the authentication service and the key sets, each after the field of its URL.
+    pub(crate) servers: Vec<(String, Server)>,
     /// The provider of the OIDC login.
     pub(crate) provider: Option<(Server, ProviderPool)>,
     pub(crate) has_rules: bool,
@@ -81,8 +81,8 @@ impl RoutePolicy {
     fn with_pools(&self, compiled: &Compiled, tenancy: &Tenancy) -> Result<Arc<Compiled>, String> {
         let mut bound = compiled.clone();
         if let Some(resource) = &mut bound.resource {
-            for target in &self.targets {
-                target.pool(&mut resource.shared, tenancy, false)?;
+            for (field, target) in &self.targets {
+                target.pool(&mut resource.shared, tenancy, false).map_err(|why| format!("{field}: {why}"))?;
             }
         }
         Ok(Arc::new(bound))

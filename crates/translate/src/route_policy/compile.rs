@@ -45,7 +45,7 @@ struct Compiler<'a> {
     files: &'a ReferencedFiles,
     /// The resources that authentication needs.
     shared: SharedResources,
-    servers: Vec<Server>,
+    servers: Vec<(String, Server)>,
 }
 
 /// Compiles a policy. An absent file counts as empty, so that a missing Secret hides no error in the spec.
@@ -191,7 +191,7 @@ impl Compiler<'_> {
     fn server(&mut self, at: &str, url: &str) -> Parsed<(config::PoolName, Server, Template)> {
         let (server, target) = field(at, values::server_url(url))?;
         field(at, reachable(&server))?;
-        self.servers.push(server.clone());
+        self.servers.push((at.to_owned(), server.clone()));
         Ok((server.pool_name(self.namespace, false), server, target))
     }
 

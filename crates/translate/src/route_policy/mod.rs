@@ -119,13 +119,12 @@ pub(crate) fn build(
             (_, problem) => Err(problem.iter().map(|it| format!("{}: {}", it.field, it.message)).collect()),
         };
         let servers = compiled.iter().flat_map(|compiled| &compiled.servers);
-        let mut targets: Vec<_> =
-            servers.map(|to| SubrequestTarget::new(view, Referrer::route_policy(namespace), to)).collect();
+        let target = |server| SubrequestTarget::new(view, Referrer::route_policy(namespace), server);
+        let mut targets: Vec<_> = servers.map(|(field, server)| (field.clone(), target(server))).collect();
         if let Ok(compiled) = &compiled
             && let Some((server, pool)) = &compiled.provider
         {
-            let target = SubrequestTarget::new(view, Referrer::route_policy(namespace), server);
-            targets.push(target.with_provider(pool.clone()));
+            targets.push((oidc::ISSUER_FIELD.to_owned(), target(server).with_provider(pool.clone())));
             findings.extend(compiled.login().map(|login| redirect_uri_note(login, std::iter::once("HOST"))));
         }
         let result = Arc::new(RoutePolicy { key: key.clone(), compiled, targets });

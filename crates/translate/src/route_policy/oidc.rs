@@ -11,6 +11,8 @@ use crate::objects::{NamespacedName, PolicyOidc};
 use crate::references::files::OidcCredentials;
 use crate::references::pool::{ProviderPool, Server};
 
+pub(super) const ISSUER_FIELD: &str = "spec.oidc.issuer";
+
 const SESSION_SECONDS_DEFAULT: u32 = 8 * 3600;
 /// These limits are also in the CRD schema.
 const SESSION_SECONDS_MAX: u32 = 30 * 24 * 3600;
@@ -67,21 +69,29 @@ pub(super) fn compile(
 
 /// Checks an issuer identifier (OpenID Connect Core section 1.2) and returns its server.
 fn issuer(url: &str) -> Parsed<Server> {
-    const AT: &str = "spec.oidc.issuer";
     let quoted = text::sanitize(url, 100);
     if !url.starts_with("https://") {
-        return invalid(AT, format!("{quoted:?} must start with https://; a private CA can be given as ca.crt"));
+        return invalid(
+            ISSUER_FIELD,
+            format!("{quoted:?} must start with https://; a private CA can be given as ca.crt"),
+        );
     }
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~!&'()*+,;=:/%".contains(&byte);
     if url.len() > ISSUER_BYTES_MAX || !url.bytes().all(is_legal) {
-        return invalid(AT, format!("{quoted:?} must have only a host, port and path, in {ISSUER_BYTES_MAX} bytes"));
+        return invalid(
+            ISSUER_FIELD,
+            format!("{quoted:?} must have only a host, port and path, in {ISSUER_BYTES_MAX} bytes"),
+        );
     }
     if url.contains("/.well-known/") {
-        return invalid(AT, format!("{quoted:?} is the URL of the metadata; remove /.well-known/ and what follows"));
+        return invalid(
+            ISSUER_FIELD,
+            format!("{quoted:?} is the URL of the metadata; remove /.well-known/ and what follows"),
+        );
     }
 
-    let (server, _) = field(AT, policy_values::server_url(url))?;
-    field(AT, reachable(&server))?;
+    let (server, _) = field(ISSUER_FIELD, policy_values::server_url(url))?;
+    field(ISSUER_FIELD, reachable(&server))?;
     Ok(server)
 }
 

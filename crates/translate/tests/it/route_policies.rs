@@ -52,8 +52,8 @@ fn a_login_is_closed_until_its_secret_is_valid() {
     let mut engine = engine([policy("p", 0, login()), ingress("i", &json!({POLICY: "p"}))]);
     for (data, expected) in [
         (json!({"cookie-key": key}), "the key client-secret is missing"),
-        (json!({"client-secret": "hunter2"}), "cookie-key must have 32 to 4096 random bytes"),
-        (json!({"client-secret": "hunter2", "cookie-key": &key[..31]}), "cookie-key must have 32"),
+        (json!({"client-secret": "hunter2"}), "the key cookie-key is missing"),
+        (json!({"client-secret": "hunter2", "cookie-key": &key[..31]}), "cookie-key must have 32 to 4096 random bytes"),
         (
             json!({"client-secret": "hunter2", "cookie-key": key, "ca.crt": "hunter2"}),
             "Secret a/sso is invalid: ca.crt",
@@ -105,10 +105,9 @@ fn the_issuer_of_a_login_needs_permission() {
         let secret = login_secret(&json!({"client-secret": "a", "cookie-key": "a".repeat(32)}));
         let engine = engine([policy("p", 0, spec), secret, ingress("i", &json!({POLICY: "p"}))]);
         let draft = draft(&engine, ObjectKind::Ingress, "i");
-        assert!(
-            draft.served == Served::Refused && draft.findings[0].message.contains("subrequestTargets"),
-            "{draft:?}"
-        );
+        let message = &draft.findings[0].message;
+        assert_eq!(draft.served, Served::Refused);
+        assert!(message.contains("spec.oidc.issuer") && message.contains("subrequestTargets"), "{message}");
     }
 }
 

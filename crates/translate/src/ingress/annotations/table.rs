@@ -242,7 +242,7 @@ table! {
             difference: "the key also covers the host, method, expanded auth-url, `Authorization` and `Cookie`; an \
                  empty key is not cached";
         AUTH_CACHE_DURATION = "auth-cache-duration": Lifetimes, Off,
-            meaning: "how long auth-cache-key caches each status; only 2xx, 401 and 403 can be cached",
+            meaning: "how long auth-cache-key caches each status; any but 2xx, 401 and 403 is ignored",
             default: "200 202 401 5m", needs: "auth-url";
         ENABLE_GLOBAL_AUTH = "enable-global-auth": Bool, Default,
             meaning: "applies the fleet's external authentication", default: "true",

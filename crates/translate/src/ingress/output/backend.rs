@@ -108,18 +108,8 @@ pub(crate) fn service_port<'a>(
         return Err(Finding::warning(reasons::SERVICE_NOT_FOUND, field("name"), message));
     };
     let Some(found) = info.find(wanted) else {
-        let ports: Vec<String> = info.ports.iter().map(describe).collect();
-        let message = format!("Service {name} has no TCP port {wanted} (available: {})", ports.join(", "));
+        let message = format!("Service {name} {}", info.lacks_port(wanted));
         return Err(Finding::warning(reasons::PORT_NOT_FOUND, field("port"), message));
     };
     Ok((info, found))
-}
-
-fn describe(port: &crate::objects::ServicePort) -> String {
-    let protocol = if port.is_tcp() { "" } else { " (not TCP)" };
-    if port.name.is_empty() {
-        format!("{}{protocol}", port.port)
-    } else {
-        format!("{} {}{protocol}", port.name, port.port)
-    }
 }
