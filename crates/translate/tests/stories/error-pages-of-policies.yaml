@@ -37,12 +37,23 @@ stories:
         h.x.io prefix /none: {action: {forward: {options: {errorPages: null}}}}
         h.x.io prefix /own: {action: {forward: {options: {errorPages: {pool: scalws/pages/80/, statuses: [502], keepStatus: null}}}}}
 
+  an Ingress with a gRPC backend gets none:
+    gatewayApi:
+      RoutePolicy/a/p: {errorPages: *pages}
+    ingresses:
+    - {name: a/i, annotations: {scalws.io/policy: p, backend-protocol: GRPC}, rules: [h.x.io / Prefix web:80]}
+    expect:
+      actions:
+        h.x.io prefix /: {action: {forward: {options: {errorPages: null}}}}
+      members: {"a/web:80": ["10.0.0.1:8080"]}
+
   an unusable Service closes no route:
     objects:
     - {apiVersion: v1, kind: Service, metadata: {namespace: a, name: far}, spec: {type: ExternalName, externalName: web.b.svc.cluster.local}}
     gatewayApi:
       RoutePolicy/a/far: {errorPages: {statusCodes: [503], backendRef: {name: far, port: 80}}}
       RoutePolicy/a/gone: {errorPages: {statusCodes: [503], backendRef: {name: gone, port: 80}}}
+      RoutePolicy/a/port: {errorPages: {statusCodes: [503], backendRef: {name: pages, port: 81}}}
     ingresses:
     - {name: a/i, annotations: {scalws.io/policy: "far,gone"}, rules: [h.x.io / Prefix web:80]}
     expect:
@@ -50,3 +61,4 @@ stories:
       findings:
       - RoutePolicy/a/far Warning ExternalNameRefused ... spec.errorPages.backendRef
       - RoutePolicy/a/gone Warning ServiceNotFound ... Service a/gone does not exist
+      - "RoutePolicy/a/port Warning PortNotFound ... Service a/pages has no TCP port 81 (available: "

@@ -2,7 +2,7 @@
 
 use config::{
     BackendTls, Balancing, ErrorPages, ForwardAction, Mirror, PathRewrite, Piece, PoolName, Setting, Share, Template,
-    text,
+    UpstreamProtocol, text,
 };
 
 use super::Builder;
@@ -145,6 +145,10 @@ impl<'a> Builder<'a> {
         let only_own = upstream.only_own_errors;
         let of_policy = upstream.own_settings.of_policies(Setting::ErrorPages, self.resolved.forwarding());
         if let Some(Value::ErrorPages(statuses, backend)) = of_policy {
+            // A gRPC client needs a gRPC status, not a page. Only `GRPC` and `GRPCS` select HTTP/2.
+            if upstream.protocol == UpstreamProtocol::H2 {
+                return None;
+            }
             let pages = backend.as_ref()?.pages(statuses, error_headers(route, names), &mut self.shared);
             return Some(Box::new(ErrorPages { only_own, ..pages }));
         }
