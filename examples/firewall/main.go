@@ -78,6 +78,12 @@ func inspect(tx types.Transaction, attributes *authv3.AttributeContext) (*types.
 			tx.AddRequestHeader(name, value)
 		}
 	}
+	// The values above join the lines of a repeated header, but a backend may also read each on its own.
+	for _, line := range request.GetHeaderMap().GetHeaders() {
+		if value := string(line.GetRawValue()); value != request.GetHeaders()[line.GetKey()] {
+			tx.AddRequestHeader(line.GetKey(), value)
+		}
+	}
 	// The proxy sends the size instead of the framing headers, which the rules expect.
 	if request.GetSize() < 0 {
 		tx.AddRequestHeader("Transfer-Encoding", "chunked")

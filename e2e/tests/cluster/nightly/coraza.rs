@@ -246,6 +246,8 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     assert_eq!(streaming_call(port).await?, StatusCode::OK, "{}", tail(&log, 10));
     let padded = "a&".repeat(1000) + "q=%3Cscript%3Ealert(1)%3C/script%3E";
     assert_eq!(post_form(port, 1, padded).await?, StatusCode::BAD_REQUEST);
+    let repeated = b"GET / HTTP/1.1\r\nHost: localhost\r\nX-A: a\r\nX-A: () { :;}; a\r\n\r\n";
+    assert_eq!(status_line(port, repeated).await?.as_deref(), Some("HTTP/1.1 403"));
     replay(port, cases, &received).await?;
     flood(port).await?;
 

@@ -230,7 +230,11 @@ impl Handler<'_> {
                         self.record_access(name, &body.without_authentication());
                     }
                 }
-                Check::DenyList(_) | Check::Limits(_) | Check::LimitsAfterAccess(_) | Check::Preflight | Check::Rules(_) => {}
+                Check::DenyList(_)
+                | Check::Limits(_)
+                | Check::LimitsAfterAccess(_)
+                | Check::Preflight
+                | Check::Rules(_) => {}
             }
         }
         result.map(drop).map_err(Outcome::from)

@@ -35,6 +35,13 @@ impl CheckRequest<'_> {
             let values = info.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
             headers.insert(name.to_string(), values.collect::<Vec<_>>().join(","));
         }
+        // A backend may read each line on its own, so a firewall needs them unjoined too.
+        let lines = info.headers.iter().map(|(name, value)| wire::HeaderValue {
+            key: name.as_str().into(),
+            value: Vec::new(),
+            raw_value: value.as_bytes().to_vec(),
+        });
+
         let protocol = match origin.version {
             Version::HTTP_10 => "HTTP/1.0",
             Version::HTTP_2 => "HTTP/2",
@@ -51,6 +58,7 @@ impl CheckRequest<'_> {
             protocol: protocol.to_owned(),
             body: str::from_utf8(body).unwrap_or_default().to_owned(),
             raw_body: body.to_vec(),
+            header_map: Some(wire::HeaderMap { headers: lines.collect() }),
         };
         let principal = origin.certificate.and_then(|certificate| certificate.principal.clone()).unwrap_or_default();
         let attributes = wire::AttributeContext {

@@ -72,6 +72,14 @@ pub(super) struct HttpRequest {
     pub(super) body: String,
     #[prost(bytes = "vec", tag = "12")]
     pub(super) raw_body: Vec<u8>,
+    #[prost(message, optional, tag = "13")]
+    pub(super) header_map: Option<HeaderMap>,
+}
+
+#[derive(Message)]
+pub(super) struct HeaderMap {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) headers: Vec<HeaderValue>,
 }
 
 #[derive(Message)]

@@ -218,6 +218,7 @@ async fn a_grpc_service_gets_the_attributes_and_changes_the_headers() {
             [&[9 << 3, 2], &field(10, "HTTP/1.1")[..]].concat(),
             field(2, "PUT"),
             field(3, pair("x-list", "1")),
+            field(1, [field(1, "x-list"), field(3, "1")].concat()),
             field(4, "/a?q"),
             field(5, "a.example"),
             field(11, "hi"),
