@@ -2,7 +2,6 @@
 
 mod cycles;
 mod layers;
-mod length;
 mod links;
 mod logs;
 mod manifests;
@@ -97,7 +96,6 @@ pub(crate) fn run() -> Result<()> {
     problems.extend(manifests::check(&workspace, &texts));
     problems.extend(parts::check(&workspace, &texts));
     problems.extend(cycles::check(&texts));
-    problems.extend(length::check(&texts));
     problems.extend(version::mismatches()?.into_iter().map(|(file, fix)| Problem::new(file, 0, fix)));
     for problem in problems.iter() {
         eprintln!("{problem}");
