@@ -13,6 +13,7 @@ pub mod http2_frames;
 pub mod http_client;
 pub mod machine;
 pub mod many_clients;
+pub mod markdown;
 pub mod operator;
 pub mod outage;
 pub mod process;

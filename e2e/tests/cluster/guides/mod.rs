@@ -3,8 +3,6 @@
 //! This catches a renamed flag, value or field. Whether the steps reach their goal is up to the tests that follow a
 //! guide on a cluster, which name it as `GUIDE`.
 
-pub(crate) mod markdown;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,6 +10,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::release::charts;
 use e2e::cluster::{ControlPlane, Settings, built, gateway_api_crds, helm, xtask};
+pub(crate) use e2e::markdown;
 use e2e::process::program;
 use serde_json::Value;
 

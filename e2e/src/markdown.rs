@@ -3,14 +3,14 @@
 use anyhow::{Context, Result};
 
 /// Returns the text below a second-level heading.
-pub(crate) fn section<'a>(page: &'a str, heading: &str) -> Result<&'a str> {
+pub fn section<'a>(page: &'a str, heading: &str) -> Result<&'a str> {
     let mut sections = page.split("\n## ").filter_map(|section| section.split_once('\n'));
     let (_, text) = sections.find(|(title, _)| *title == heading).with_context(|| format!("no section {heading:?}"))?;
     Ok(text)
 }
 
 /// Returns the language and the text of each fenced code block, without the indentation of its fence.
-pub(crate) fn blocks(page: &str) -> Vec<(&str, String)> {
+pub fn blocks(page: &str) -> Vec<(&str, String)> {
     let mut blocks = Vec::new();
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
@@ -22,7 +22,7 @@ pub(crate) fn blocks(page: &str) -> Vec<(&str, String)> {
 }
 
 /// Returns each `sh` block, and the lines of each `console` block that begin with a prompt or continue such a line.
-pub(crate) fn commands(page: &str) -> Vec<String> {
+pub fn commands(page: &str) -> Vec<String> {
     let mut commands = Vec::new();
     for (language, text) in blocks(page) {
         if language == "sh" {
