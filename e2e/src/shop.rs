@@ -20,6 +20,11 @@ pub struct Shop {
 impl Shop {
     /// Copies the example and moves its endpoints to loopback subnets that no other test uses.
     pub fn copy() -> Result<Shop> {
+        Shop::copy_of("shop")
+    }
+
+    /// Like [`Shop::copy`], for another directory of `examples` that uses the same subnets.
+    pub fn copy_of(example: &str) -> Result<Shop> {
         let reserve = |slot: u32| {
             let (second, third) = (slot % 250 + 2, slot / 250 % 125 * 2);
             Some((second, third, TcpListener::bind(format!("127.{second}.{third}.254:19999")).ok()?))
@@ -27,7 +32,7 @@ impl Shop {
         let (second, third, _reservation) =
             (std::process::id()..).take(1_000).find_map(reserve).context("no free subnet in 127.0.0.0/8")?;
         let shop = Shop { dir: tempfile::tempdir()?, _reservation };
-        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop");
+        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples").join(example);
         fs::create_dir(shop.manifests())?;
         copy(&example, &shop.manifests(), &|text| {
             text.replace("127.0.10.", &format!("127.{second}.{third}."))

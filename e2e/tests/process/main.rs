@@ -1,4 +1,4 @@
-//! These tests run the real binaries on loopback, and need only Rust and a C compiler.
+//! These tests run the real binaries on loopback, and need only Rust, a C compiler and, for the guides, curl.
 
 mod benches;
 mod cli;
@@ -6,6 +6,7 @@ mod compatibility;
 mod connection_flood;
 mod controller_crash;
 mod explain_policies;
+mod guides;
 mod healing;
 mod hostile_manifests;
 mod poison;

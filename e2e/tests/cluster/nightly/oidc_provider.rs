@@ -64,9 +64,9 @@ fn manifests(provider: &Pair, site: &Pair, cookie_key: &str) -> Result<String> {
     let blocks = markdown::blocks(GUIDE);
     let (_, guide) = blocks.iter().find(|(_, text)| text.contains("kind: Ingress")).context("no manifests")?;
     let documents = [
-        guide.replace("https://id.example.com", ISSUER),
+        guide.replace("https://id.example.com", ISSUER).replace("ingressClassName: scalws", "ingressClassName: nginx"),
         secret("sso", json!({"client-secret": "s3cret+/=", "cookie-key": cookie_key, "ca.crt": provider.certificate})),
-        secret("office-tls", json!({"tls.crt": site.certificate, "tls.key": site.key})),
+        secret("example-tls", json!({"tls.crt": site.certificate, "tls.key": site.key})),
         fleet.to_owned(),
     ];
     Ok(documents.join("\n---\n"))
