@@ -10,7 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use router::Hop;
 use tokio::sync::{Notify, watch};
 
-use crate::protocol::headers::{CertificateHeaders, ForwardingOptions, Origin};
+use crate::protocol::headers::{CertificateHeaders, ForwardingOptions, RequestSource};
 use crate::protocol::validate::Authority;
 use crate::tls::client_auth::PresentedChain;
 use crate::upstream::PinnedConnection;
@@ -45,23 +45,23 @@ impl Peer {
         options.trust.client(Hop { address: self.client.ip(), https, port }, headers)
     }
 
-    /// Returns the origin of a request from `client` on this connection.
-    pub fn origin<'a>(
+    /// Returns the source of a request from `client` on this connection.
+    pub fn request_source<'a>(
         &self,
         client: Hop,
         authority: &'a Authority,
         options: &'a ForwardingOptions,
         version: Version,
         certificate: Option<&'a CertificateHeaders>,
-    ) -> Origin<'a> {
-        Origin {
+    ) -> RequestSource<'a> {
+        RequestSource {
             peer: self.client.ip().to_canonical(),
             peer_port: self.client.port(),
             local: self.local,
             version,
             tls: self.tls,
             certificate,
-            ..Origin::direct(client, authority, options)
+            ..RequestSource::direct(client, authority, options)
         }
     }
 

@@ -10,7 +10,7 @@ use http::header::{CONNECTION, HOST};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use proxy_api::Digest;
 use push::Secret;
-use scalwsd::protocol::headers::{Origin, prepare_request};
+use scalwsd::protocol::headers::{RequestSource, prepare_request};
 use scalwsd::protocol::validate::Authority;
 
 const TEXTS: [&str; 9] = [
@@ -58,10 +58,10 @@ fn the_connection_header_cannot_remove_proxy_headers() -> Result<()> {
     let authority = Authority { written: "shop.example".to_owned(), host: "shop.example".to_owned() };
     let client: IpAddr = [192, 0, 2, 7].into();
     let options = scalwsd::protocol::headers::ForwardingOptions::default();
-    let origin = Origin::direct(router::Hop { address: client, https: true, port: 443 }, &authority, &options);
+    let source = RequestSource::direct(router::Hop { address: client, https: true, port: 443 }, &authority, &options);
     let prepared = |mut headers: HeaderMap| {
         headers.insert(HOST, HeaderValue::from_static("shop.example"));
-        prepare_request(&mut headers, &origin, false);
+        prepare_request(&mut headers, &source, false);
         headers
     };
     let ours = prepared(HeaderMap::new());

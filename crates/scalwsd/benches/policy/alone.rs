@@ -7,9 +7,9 @@ use std::time::Duration;
 use config::ListenerName;
 use http::Response;
 use router::Hop;
-use scalwsd::policy::{Admission, AdmissionRequest};
+use scalwsd::policy::{PolicyEvaluation, PolicyInput};
 use scalwsd::protocol::body::UnreadBody;
-use scalwsd::protocol::headers::{ForwardingOptions, Origin};
+use scalwsd::protocol::headers::{ForwardingOptions, RequestSource};
 use scalwsd::protocol::validate::Authority;
 
 use crate::cases::{Case, address};
@@ -25,17 +25,17 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
     let charge = case.fixture.worker.proxy.budget.pin(scalwsd::budget::Cost::default());
     let began = thread_cpu();
     for (address, authority) in &arrivals {
-        let origin = Origin::direct(Hop { address: *address, https: false, port }, authority, &options);
+        let source = RequestSource::direct(Hop { address: *address, https: false, port }, authority, &options);
         let budget = Default::default();
-        let info = origin.request_info(&head, head.uri.path(), None, &budget);
+        let info = source.request_info(&head, head.uri.path(), None, &budget);
         let host = snapshot.router.find_host(ListenerName::tcp(port), info.host).unwrap();
         let found = host.route(info.method, info.path, info.headers, head.uri.query(), &budget).unwrap().unwrap();
-        let mut admission = Admission::new(&scalwsd::snapshot::route::of(&found).unwrap().checks, info.headers);
-        let admitted = admission
+        let mut evaluation = PolicyEvaluation::new(&scalwsd::snapshot::route::of(&found).unwrap().checks, info.headers);
+        let admitted = evaluation
             .decide(
-                &AdmissionRequest {
+                &PolicyInput {
                     info,
-                    origin: &origin,
+                    source: &source,
                     host: &host,
                     fragment: found.fragment.name(),
                     rewrites_path: false,
@@ -47,7 +47,7 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
             )
             .await;
         admitted.unwrap();
-        admission.decorate(&mut response);
+        evaluation.decorate(&mut response);
         black_box(&mut response).headers_mut().clear();
     }
     thread_cpu() - began

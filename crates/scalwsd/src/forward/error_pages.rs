@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::in_flight::{InFlight, is_request_sent};
 use super::local_response;
 use crate::budget::Charge;
-use crate::policy::Admission;
+use crate::policy::PolicyEvaluation;
 use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::{HeaderEdits, for_client};
 use crate::telemetry::RequestRecord;
@@ -85,7 +85,7 @@ impl ErrorPages {
         &self,
         original: &Parts,
         headers: &HeaderMap,
-        admission: &Admission<'_>,
+        evaluation: &PolicyEvaluation<'_>,
     ) -> Option<Box<Request<Bytes>>> {
         self.statuses.first()?;
         // These headers describe the original resource. An error page must not be 304 or 206.
@@ -95,9 +95,9 @@ impl ErrorPages {
         *request.method_mut() = if original.method == Method::HEAD { Method::HEAD } else { Method::GET };
         *request.headers_mut() = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
         // Removed but not set: a value may be a credential for the backend, and the error backend may be shared.
-        HeaderEdits::removing(admission.reserved()).apply(request.headers_mut());
+        HeaderEdits::removing(evaluation.reserved()).apply(request.headers_mut());
         self.set_error_headers(original, request.headers_mut());
-        admission.set_identity(request.headers_mut());
+        evaluation.set_identity(request.headers_mut());
         Some(request)
     }
 
@@ -109,11 +109,11 @@ impl ErrorPages {
         mut record: Box<RequestRecord>,
         charge: &Charge,
     ) -> Response<ResponseBody> {
-        let UpstreamResponse { response, lease, .. } = upstream;
+        let UpstreamResponse { response, connection, .. } = upstream;
         let status = response.status();
         let challenges: Vec<_> = response.headers().get_all(WWW_AUTHENTICATE).iter().cloned().collect();
         if is_request_sent(&record) {
-            ResponseBody::upstream(response, 0, Some(deadline()), Box::new(lease))
+            ResponseBody::upstream(response, 0, Some(deadline()), Box::new(connection))
                 .into_body()
                 .discard(self.pool.budget());
         }
@@ -139,13 +139,18 @@ impl ErrorPages {
         match self.pool.send_head(request, deadline()).await {
             Ok(mut upstream) if !upstream.response.status().is_informational() => {
                 upstream.charge_to(charge);
-                let UpstreamResponse { mut response, lease, .. } = upstream;
+                let UpstreamResponse { mut response, connection, .. } = upstream;
                 if self.keep_status {
                     *response.status_mut() = status;
                 }
                 record.reason = Some(reason);
                 record.set_status(response.status());
-                for_client(ResponseBody::upstream(response, TIMEOUT_MS, None, Box::new(InFlight { record, lease })))
+                for_client(ResponseBody::upstream(
+                    response,
+                    TIMEOUT_MS,
+                    None,
+                    Box::new(InFlight { record, connection }),
+                ))
             }
             Ok(_) => local_response(record, reason, status),
             Err(error) => {

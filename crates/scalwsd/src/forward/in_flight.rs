@@ -2,13 +2,13 @@
 
 use crate::protocol::body::BodyObserver;
 use crate::telemetry::RequestRecord;
-use crate::upstream::Lease;
+use crate::upstream::ActiveConnection;
 
 /// The resources that a request holds until its response ends.
 #[derive(Debug)]
 pub(super) struct InFlight {
     pub record: Box<RequestRecord>,
-    pub lease: Lease,
+    pub connection: ActiveConnection,
 }
 
 /// A connection cannot be reused while its request body is still being written.
@@ -28,7 +28,7 @@ impl BodyObserver for InFlight {
     fn on_end(mut self: Box<Self>, bytes: u64, complete: bool) {
         record_end(&mut self.record, bytes, complete);
         if complete && is_request_sent(&self.record) {
-            self.lease.release();
+            self.connection.release();
         }
     }
 

@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use crate::budget;
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::subrequest;
-use crate::protocol::headers::{Origin, as_host};
+use crate::protocol::headers::{RequestSource, as_host};
 use crate::upstream::Pool;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -43,12 +43,12 @@ impl Mirror {
     }
 
     /// Returns `None` if the request is not sampled or is a looped copy, or if the mirror request would be invalid.
-    pub(super) fn prepare(&self, info: &RequestInfo<'_>, origin: &Origin<'_>) -> Option<MirrorRequest<'_>> {
+    pub(super) fn prepare(&self, info: &RequestInfo<'_>, source: &RequestSource<'_>) -> Option<MirrorRequest<'_>> {
         let is_sampled = self.config.fraction.is_none_or(|(part, whole)| rand::random_range(0..whole.max(1)) < part);
-        if !is_sampled || origin.subrequests.iter().any(subrequest::is_from_this_process) {
+        if !is_sampled || source.subrequests.iter().any(subrequest::is_from_this_process) {
             return None;
         }
-        let mut headers = origin.client_headers(info.headers);
+        let mut headers = source.client_headers(info.headers);
         if let Some(host) = &self.config.host {
             headers.insert(HOST, as_host(info.text(host))?);
         }
@@ -59,13 +59,13 @@ impl Mirror {
 
 impl MirrorRequest<'_> {
     /// Sends the copy once the original body has been read.
-    pub(super) fn send_after(self, original: &mut Request<RequestBody>, origin: &Origin<'_>) {
+    pub(super) fn send_after(self, original: &mut Request<RequestBody>, source: &RequestSource<'_>) {
         let mut copy = Request::new(());
         *copy.method_mut() = original.method().clone();
         *copy.uri_mut() = self.target.map_or_else(|| original.uri().clone(), Into::into);
         *copy.headers_mut() = original.headers().clone();
         copy.headers_mut().extend(self.headers);
-        origin.mark_subrequest(copy.headers_mut(), Purpose::Mirror);
+        source.mark_subrequest(copy.headers_mut(), Purpose::Mirror);
         let pool = Arc::clone(&self.mirror.pool);
         let slots = Arc::clone(&self.mirror.slots);
         let start = move |body| drop(budget::spawn(send(pool, slots, copy.map(|()| body))));

@@ -28,9 +28,9 @@ use router::Reason;
 use tokio::time::Instant;
 
 use crate::budget::Charge;
-use crate::policy::{Admission, expand_headers};
+use crate::policy::{PolicyEvaluation, expand_headers};
 use crate::protocol::body::{Account, BodyError, FREE_BYTES, RequestBody, ResponseBody, UnreadBody};
-use crate::protocol::headers::{self, HeaderEdits, Origin};
+use crate::protocol::headers::{self, HeaderEdits, RequestSource};
 use crate::telemetry::RequestRecord;
 use crate::telemetry::route_metrics::FragmentSeries;
 use crate::upstream::{Attempts, Client, DEFAULT_IDLE_MS, ProxyHeader, SendError, UpstreamResponse};
@@ -58,7 +58,7 @@ pub struct ForwardContext<'a> {
     /// What the request has left for regexes and variables.
     pub budget: &'a router::MatchBudget,
     /// The result of the route's policies.
-    pub admission: &'a Admission<'a>,
+    pub evaluation: &'a PolicyEvaluation<'a>,
     /// The series of the route's fragment.
     pub series: &'a FragmentSeries,
     /// The request's part of the resource budget.
@@ -82,13 +82,13 @@ impl<'a> ForwardContext<'a> {
         mut record: Box<RequestRecord>,
         head: &mut Parts,
         body: UnreadBody,
-        origin: &Origin<'_>,
+        source: &RequestSource<'_>,
     ) -> Response<ResponseBody> {
         let (mut body, progress) = RequestBody::new(body, self.forward.body_bytes);
-        let of_fleet = origin.listener_headers().flat_map(HeaderEdits::names);
-        body.strip_trailers(of_fleet.chain(self.forward.request_header_names()).chain(self.admission.reserved()));
+        let of_fleet = source.listener_headers().flat_map(HeaderEdits::names);
+        body.strip_trailers(of_fleet.chain(self.forward.request_header_names()).chain(self.evaluation.reserved()));
         record.progress = progress;
-        let mut plan = match self.plan(head, origin).await {
+        let mut plan = match self.plan(head, source).await {
             Ok(plan) => plan,
             Err(error) => return denied(record, error.into()),
         };
@@ -97,10 +97,10 @@ impl<'a> ForwardContext<'a> {
         }
         let result = {
             let mut request = Request::new(body);
-            match self.prepare(head, &mut request, origin, &mut plan, &mut record) {
+            match self.prepare(head, &mut request, source, &mut plan, &mut record) {
                 Ok(()) => {
                     let sent =
-                        self.charge.unless_evicted(pin!(self.send(&mut request, &plan, origin, &mut record))).await;
+                        self.charge.unless_evicted(pin!(self.send(&mut request, &plan, source, &mut record))).await;
                     sent.unwrap_or_else(|| Err(SendError::evicted()))
                 }
                 Err(error) => Err(error),
@@ -150,11 +150,11 @@ impl<'a> ForwardContext<'a> {
         Either::Right(pages.page(error.reason(), status, *request, record, self.charge).map(close_if_needed).boxed())
     }
 
-    async fn plan(&self, head: &Parts, origin: &Origin<'_>) -> Result<Plan<'a>, router::OverBudget> {
-        let info = origin.request_info(head, self.path, self.captures, self.budget);
+    async fn plan(&self, head: &Parts, source: &RequestSource<'_>) -> Result<Plan<'a>, router::OverBudget> {
+        let info = source.request_info(head, self.path, self.captures, self.budget);
         Ok(Plan {
             deadline: self.forward.timeouts.deadline(),
-            destination: self.forward.destination(&info, origin.subrequests).await?,
+            destination: self.forward.destination(&info, source.subrequests).await?,
             upgrade: UpgradeRequest::parse(head),
             replacements: Replacements::of(self.forward.options(), &info),
             page: None,
@@ -166,20 +166,20 @@ impl<'a> ForwardContext<'a> {
         &self,
         head: &mut Parts,
         request: &mut Request<RequestBody>,
-        origin: &Origin<'_>,
+        source: &RequestSource<'_>,
         plan: &mut Plan<'_>,
         record: &mut RequestRecord,
     ) -> Result<(), SendError> {
         let forward = self.forward;
         let options = self.forward.options();
         // Templates refer to the original request, so expand them before modifying it.
-        let info = origin.request_info(head, self.path, self.captures, self.budget);
+        let info = source.request_info(head, self.path, self.captures, self.budget);
         let share = forward.share_changes(plan.destination.share);
         let target = forward.target(share, &info, self.covered)?.or_else(|| head.uri.path_and_query().cloned());
         let host = forward.host(share, &info)?;
         let computed = expand_headers(&options.computed_headers, &info);
-        let of_policies = self.admission.request_headers(&info);
-        let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info, origin)).collect();
+        let of_policies = self.evaluation.request_headers(&info);
+        let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info, source)).collect();
         if let Err(error) = self.budget.check() {
             return Err(SendError::new(Reason::RegexBudget, StatusCode::BAD_REQUEST, error.to_string()));
         }
@@ -190,22 +190,22 @@ impl<'a> ForwardContext<'a> {
         *request.extensions_mut() = std::mem::take(&mut head.extensions);
         let headers = request.headers_mut();
         let http2 = plan.destination.pool.is_ok_and(|pool| pool.protocol == UpstreamProtocol::H2);
-        record.id = Some(headers::prepare_request(headers, origin, http2));
+        record.id = Some(headers::prepare_request(headers, source, http2));
         if head.version == Version::HTTP_2 || !headers.contains_key(HOST) {
             headers
-                .insert(HOST, origin.authority.written.as_str().try_into().map_err(|_| SendError::invalid_request())?);
+                .insert(HOST, source.authority.written.as_str().try_into().map_err(|_| SendError::invalid_request())?);
         }
-        match forward.error_pages(origin.subrequests) {
+        match forward.error_pages(source.subrequests) {
             Some(pages) if plan.destination.is_fallback => pages.set_fallback_headers(head, headers),
-            Some(pages) => plan.page = pages.request(head, headers, self.admission),
+            Some(pages) => plan.page = pages.request(head, headers, self.evaluation),
             None => {}
         }
-        self.change_headers(headers, origin, share, host, &computed, &of_policies);
+        self.change_headers(headers, source, share, host, &computed, &of_policies);
         if request.body().size_hint().lower() > forward.body_bytes {
             return Err(BodyError::TooLarge.into());
         }
         for copy in copies {
-            copy.send_after(request, origin);
+            copy.send_after(request, source);
         }
         let declined = if http2 { plan.upgrade.take() } else { None };
         if declined.is_some_and(|upgrade| upgrade.is_websocket()) {
@@ -225,13 +225,13 @@ impl<'a> ForwardContext<'a> {
     fn change_headers(
         &self,
         headers: &mut http::HeaderMap,
-        origin: &Origin<'_>,
+        source: &RequestSource<'_>,
         share: Option<&ShareChanges>,
         host: Option<HeaderValue>,
         computed: &HeaderEdits,
         of_policies: &[HeaderEdits],
     ) {
-        self.admission.apply_filters(headers);
+        self.evaluation.apply_filters(headers);
         self.forward.request_headers.apply(headers);
         if let Some(share) = share {
             share.request_headers.apply(headers);
@@ -241,19 +241,19 @@ impl<'a> ForwardContext<'a> {
         }
         computed.apply(headers);
         if self.forward.options().pass_client_certificate {
-            origin.pass_certificate(headers);
+            source.pass_certificate(headers);
         }
         for edits in of_policies {
             edits.apply(headers);
         }
-        self.admission.set_identity(headers);
+        self.evaluation.set_identity(headers);
     }
 
     async fn send(
         &self,
         request: &mut Request<RequestBody>,
         plan: &Plan<'_>,
-        origin: &Origin<'_>,
+        source: &RequestSource<'_>,
         record: &mut RequestRecord,
     ) -> Result<UpstreamResponse, SendError> {
         let Forward { timeouts, retries, stream_request, .. } = self.forward;
@@ -269,7 +269,7 @@ impl<'a> ForwardContext<'a> {
         // The route may have enlarged the head, which is also held encoded. A step of the budget is one expanded byte.
         let copies = 2 + options.mirrors.len() as u64 + u64::from(plan.page.is_some());
         let head = copies * headers::request_memory(request.uri(), request.headers());
-        let head = head + self.admission.memory() + self.budget.used() as u64;
+        let head = head + self.evaluation.memory() + self.budget.used() as u64;
         if !self.charge.admits_head(head) {
             return Err(SendError::evicted());
         }
@@ -290,12 +290,12 @@ impl<'a> ForwardContext<'a> {
         // The error backend is another server, which does not expect the header.
         let version = if plan.destination.is_fallback { None } else { self.proxy_protocol };
         let header = version.map(|version| {
-            Box::new(ProxyHeader { version, client: origin.client_socket(), local: origin.local, port: origin.port })
+            Box::new(ProxyHeader { version, client: source.client_socket(), local: source.local, port: source.port })
         });
-        let client = Some(Client { address: origin.client, pinned: &peer.pinned, proxy_header: header.as_deref() });
+        let client = Some(Client { address: source.client, pinned: &peer.pinned, proxy_header: header.as_deref() });
         let retries = *retries;
         let charge = self.charge;
-        let keep_alive_ms = origin.options.backend_idle_ms.unwrap_or(DEFAULT_IDLE_MS);
+        let keep_alive_ms = source.options.backend_idle_ms.unwrap_or(DEFAULT_IDLE_MS);
         let attempts = Attempts {
             pool,
             strategy,

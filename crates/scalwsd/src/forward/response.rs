@@ -17,7 +17,7 @@ const X_ACCEL_REDIRECT: HeaderName = HeaderName::from_static("x-accel-redirect")
 impl ForwardContext<'_> {
     pub(super) fn respond(
         &self,
-        UpstreamResponse { mut response, lease, deadline }: UpstreamResponse,
+        UpstreamResponse { mut response, connection, deadline }: UpstreamResponse,
         plan: Plan<'_>,
         mut record: Box<RequestRecord>,
     ) -> Response<ResponseBody> {
@@ -29,8 +29,8 @@ impl ForwardContext<'_> {
         }
         if let (Some(session), Ok(pool)) = (plan.destination.session, plan.destination.pool)
             // A session that is bound to the cluster IP would lose its member for good.
-            && !pool.is_cluster_ip(lease.member())
-            && let Some((name, value)) = session.header(lease.member().address, &pool.targets.load())
+            && !pool.is_cluster_ip(connection.member())
+            && let Some((name, value)) = session.header(connection.member().address, &pool.targets.load())
         {
             if name != SET_COOKIE {
                 response.headers_mut().remove(&name);
@@ -47,7 +47,7 @@ impl ForwardContext<'_> {
                 record.explain("unexpected 101 response from the upstream");
                 return local_response(record, Reason::UpstreamError, StatusCode::BAD_GATEWAY);
             };
-            return requested.open(InFlight { record, lease }, response, idle_ms);
+            return requested.open(InFlight { record, connection }, response, idle_ms);
         }
         record.set_status(response.status());
         if response.headers().contains_key(X_ACCEL_REDIRECT) {
@@ -56,9 +56,9 @@ impl ForwardContext<'_> {
         let buffered =
             self.forward.options().buffer_response && !response.body().is_end_stream() && is_request_sent(&record);
         for_client(match plan.destination.pool {
-            Ok(pool) if buffered => ResponseBody::upstream(response, idle_ms, deadline, Box::new(lease))
+            Ok(pool) if buffered => ResponseBody::upstream(response, idle_ms, deadline, Box::new(connection))
                 .map(|body| body.read_ahead(&pool.account, record)),
-            _ => ResponseBody::upstream(response, idle_ms, deadline, Box::new(InFlight { record, lease })),
+            _ => ResponseBody::upstream(response, idle_ms, deadline, Box::new(InFlight { record, connection })),
         })
     }
 }

@@ -97,7 +97,7 @@ impl UpgradeRequest {
         idle_ms: u64,
     ) -> Response<ResponseBody> {
         let protocols = if is_request_sent(&in_flight.record) { self.accepted(response.headers()) } else { None };
-        let Some((protocols, member)) = protocols.zip(in_flight.lease.http1_connection()) else {
+        let Some((protocols, member)) = protocols.zip(in_flight.connection.http1_connection()) else {
             in_flight.record.explain("the 101 response does not match the request's Upgrade or Sec-WebSocket-Key");
             return local_response(in_flight.record, Reason::UpstreamError, StatusCode::BAD_GATEWAY);
         };

@@ -7,9 +7,9 @@ use router::{EarlyResponse, Reason, redirect};
 use super::routing::Routed;
 use crate::budget::Charge;
 use crate::forward::{ForwardContext, denied, grpc_web};
-use crate::policy::{Admission, Denial};
+use crate::policy::{Denial, PolicyEvaluation};
 use crate::protocol::body::{ResponseBody, UnreadBody};
-use crate::protocol::headers::Origin;
+use crate::protocol::headers::RequestSource;
 use crate::snapshot::route::Action;
 use crate::telemetry::RequestRecord;
 
@@ -23,12 +23,12 @@ pub(super) struct Exchange<'a> {
 
 pub(super) async fn run(
     routed: &Routed<'_>,
-    origin: &Origin<'_>,
-    admission: &Admission<'_>,
+    source: &RequestSource<'_>,
+    evaluation: &PolicyEvaluation<'_>,
     exchange: Exchange<'_>,
 ) -> Response<ResponseBody> {
     let Exchange { record, head, mut body, charge } = exchange;
-    admission.redact(&mut head.headers);
+    evaluation.redact(&mut head.headers);
     let Routed { route, found, path, budget, .. } = routed;
     let captures = found.captures.as_ref();
     let own = match &route.action {
@@ -37,20 +37,20 @@ pub(super) async fn run(
             let covered = found.covered;
             let proxy_protocol = route.proxy_protocol;
             let context =
-                ForwardContext { forward, proxy_protocol, path, covered, captures, budget, admission, series, charge };
+                ForwardContext { forward, proxy_protocol, path, covered, captures, budget, evaluation, series, charge };
             let call = if found.fragment.is_grpc() { grpc_web::convert_request(head, &mut body) } else { None };
-            let response = context.run(record, head, body, origin).await;
+            let response = context.run(record, head, body, source).await;
             return match call {
                 Some(convert_response) => convert_response(response),
                 None => response,
             };
         }
         Action::Redirect { redirect: change, status } => {
-            let info = origin.request_info(head, path, captures, budget);
-            Denial::redirect(*status, &redirect::location(change, &info, found.covered, origin.port))
+            let info = source.request_info(head, path, captures, budget);
+            Denial::redirect(*status, &redirect::location(change, &info, found.covered, source.port))
         }
         Action::RedirectTo(status, url) => {
-            let location = origin.request_info(head, path, captures, budget).url(url);
+            let location = source.request_info(head, path, captures, budget).url(url);
             match budget.check() {
                 Ok(()) => Denial::redirect(*status, &location),
                 Err(error) => error.into(),

@@ -20,11 +20,11 @@ use self::routing::{Routed, Target, Unrouted};
 use crate::budget::{Budget, Charge, EVICTED};
 use crate::forward::{denied, grpc};
 use crate::peer::{OpenConnections, Peer};
-use crate::policy::{Admission, AdmissionRequest, Denial, LoginCookies, expand_headers};
+use crate::policy::{Denial, LoginCookies, PolicyEvaluation, PolicyInput, expand_headers};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::compression;
 use crate::protocol::headers::subrequest::Subrequest;
-use crate::protocol::headers::{HeaderEdits, Origin, request_memory};
+use crate::protocol::headers::{HeaderEdits, RequestSource, request_memory};
 use crate::protocol::validate::{self, Rejection};
 use crate::snapshot::route::Action;
 use crate::snapshot::{Listener, ListenerOptions, MatchedHost, Snapshot};
@@ -148,12 +148,12 @@ impl Handler {
         let routed = match routing::route(&snapshot, listener, peer, target, head, &budget, &mut record) {
             Ok(routed) => routed,
             Err(unrouted) => {
-                let origin = peer.origin(client, &authority, &options.forwarding, head.version, None);
+                let source = peer.request_source(client, &authority, &options.forwarding, head.version, None);
                 let path = router::normalize(head.uri.path()).unwrap_or_default();
-                let info = origin.request_info(head, &path, None, &budget);
+                let info = source.request_info(head, &path, None, &budget);
                 decoration.expand(&info);
                 if let Unrouted::Early(EarlyResponse::LoginPath) = unrouted {
-                    let response = Box::pin(respond_to_login(&snapshot, &origin, &info, head, charge)).await;
+                    let response = Box::pin(respond_to_login(&snapshot, &source, &info, head, charge)).await;
                     return decoration.apply(denied(record, response));
                 }
                 return decoration.apply(unrouted.respond(record, head.version, || self.is_healthy()));
@@ -165,21 +165,21 @@ impl Handler {
 
         let subrequests = Subrequest::chain(&head.headers);
         let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
-        let mut origin = peer.origin(client, &authority, &options.forwarding, head.version, certificate);
-        origin.subrequests = &subrequests;
-        let mut admission = Admission::new(&routed.route.checks, &head.headers);
+        let mut source = peer.request_source(client, &authority, &options.forwarding, head.version, certificate);
+        source.subrequests = &subrequests;
+        let mut evaluation = PolicyEvaluation::new(&routed.route.checks, &head.headers);
         let computed = {
-            let info = origin.request_info(head, &routed.path, None, &budget);
-            ComputedHeaders::expand(&info, &admission, &mut decoration)
+            let info = source.request_info(head, &routed.path, None, &budget);
+            ComputedHeaders::expand(&info, &evaluation, &mut decoration)
         };
-        origin.computed_headers = computed.as_ref().map(|computed| &computed.for_services);
+        source.computed_headers = computed.as_ref().map(|computed| &computed.for_services);
         let compression = routed.route.compression().or(options.compression.as_ref());
         let encoding = compression.and_then(|settings| compression::negotiate(settings, head));
         let mut login_cookies = Vec::new();
-        let response = match admit(&routed, &origin, head, &mut body, &mut admission, &mut record, charge).await {
+        let response = match admit(&routed, &source, head, &mut body, &mut evaluation, &mut record, charge).await {
             Ok(()) => {
-                origin.computed_headers = computed.as_ref().map(|computed| &computed.for_backend);
-                action::run(&routed, &origin, &admission, Exchange { record, head, body, charge }).await
+                source.computed_headers = computed.as_ref().map(|computed| &computed.for_backend);
+                action::run(&routed, &source, &evaluation, Exchange { record, head, body, charge }).await
             }
             Err(mut denial) => {
                 login_cookies = denial.take_login_cookies();
@@ -190,7 +190,7 @@ impl Handler {
         // This applies to every response of a route, including local ones and 101.
         let mut response = decoration.apply(response);
         routed.route.response_headers.apply_exact(response.headers_mut());
-        admission.decorate(&mut response);
+        evaluation.decorate(&mut response);
         LoginCookies::set(response.headers_mut(), login_cookies);
         match compression {
             Some(settings) => compression::apply(settings, encoding, charge, response),
@@ -228,20 +228,24 @@ struct ComputedHeaders {
 
 impl ComputedHeaders {
     /// Also expands the listener's response headers. Returns `None` if no header has variables.
-    fn expand(info: &RequestInfo<'_>, admission: &Admission<'_>, decoration: &mut Decoration<'_>) -> Option<Box<Self>> {
+    fn expand(
+        info: &RequestInfo<'_>,
+        evaluation: &PolicyEvaluation<'_>,
+        decoration: &mut Decoration<'_>,
+    ) -> Option<Box<Self>> {
         let templates = &decoration.options.computed_request_headers;
         if templates.is_empty() && decoration.options.computed_response_headers.is_empty() {
             return None;
         }
 
-        let hidden = admission.headers_for_variables(info.headers);
+        let hidden = evaluation.headers_for_variables(info.headers);
         let redacted = RequestInfo { headers: hidden.as_ref().unwrap_or(info.headers), ..*info };
         decoration.expand(&redacted);
 
         // Nothing is hidden only on a route without authentication, which calls no service.
         let mut for_services = HeaderEdits::default();
         if hidden.is_some() {
-            let hidden = admission.without_hidden_password(info.headers);
+            let hidden = evaluation.without_hidden_password(info.headers);
             let headers = hidden.as_ref().unwrap_or(info.headers);
             for_services = expand_headers(templates, &RequestInfo { headers, ..*info });
         }
@@ -280,37 +284,37 @@ impl<'a> Decoration<'a> {
 /// Runs the checks of the route. The error is the response.
 async fn admit(
     routed: &Routed<'_>,
-    origin: &Origin<'_>,
+    source: &RequestSource<'_>,
     head: &Parts,
     body: &mut UnreadBody,
-    admission: &mut Admission<'_>,
+    evaluation: &mut PolicyEvaluation<'_>,
     record: &mut RequestRecord,
     charge: &Charge,
 ) -> Result<(), Denial> {
     let Routed { route, found, path, .. } = routed;
-    let info = origin.request_info(head, path, found.captures.as_ref(), routed.budget);
-    admission.expand_response_headers(&info);
+    let info = source.request_info(head, path, found.captures.as_ref(), routed.budget);
+    evaluation.expand_response_headers(&info);
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
     let login_cookies = head.extensions.get();
     let fragment = found.fragment.name();
-    let request = AdmissionRequest { info, origin, host: routed.host, fragment, rewrites_path, login_cookies, charge };
+    let request = PolicyInput { info, source, host: routed.host, fragment, rewrites_path, login_cookies, charge };
     let decided = if route.checks.policies().is_empty() {
         // Nothing waits, so the request needs no further accounting.
-        Some(admission.decide(&request, body, &mut record.slots).await)
+        Some(evaluation.decide(&request, body, &mut record.slots).await)
     } else {
         // A request that waits for authentication counts for the route's backend.
         if let Some(pool) = route.pools().next() {
             charge.set_backend(pool.id);
         }
-        let expanded = admission.memory() + routed.budget.used() as u64;
+        let expanded = evaluation.memory() + routed.budget.used() as u64;
         if charge.admits_head(expanded) {
             let _headers = charge.reserve_head(expanded);
-            charge.unless_evicted(pin!(admission.decide(&request, body, &mut record.slots))).await
+            charge.unless_evicted(pin!(evaluation.decide(&request, body, &mut record.slots))).await
         } else {
             None
         }
     };
-    record.id = admission.request_id();
+    record.id = evaluation.request_id();
     // No result is reliable once the budget is spent.
     routed.budget.check()?;
     decided.unwrap_or_else(|| Err(evicted()))
@@ -319,12 +323,12 @@ async fn admit(
 /// Returns the response to the callback or logout of an OIDC login.
 async fn respond_to_login(
     snapshot: &Snapshot,
-    origin: &Origin<'_>,
+    source: &RequestSource<'_>,
     info: &RequestInfo<'_>,
     head: &Parts,
     charge: &Charge,
 ) -> Denial {
-    if origin.options.blocked.contains(info.client) {
+    if source.options.blocked.contains(info.client) {
         return EarlyResponse::Blocked.into();
     }
     // Only browsers come here. A token request that led back to a callback would start another one.

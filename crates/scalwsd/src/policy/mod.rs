@@ -1,11 +1,11 @@
 //! Builds the parts of policies that have state: authentication, limits, CORS and headers.
 //!
-//! [`Admission`] evaluates them for a request, in the order that [`router::RouteChecks`] defines.
+//! [`PolicyEvaluation`] evaluates them for a request, in the order that [`router::RouteChecks`] defines.
 
-mod admission;
 mod basic;
 mod cors;
 mod denial;
+mod evaluation;
 mod external;
 mod header_changes;
 mod jwt;
@@ -23,10 +23,10 @@ use config::{Authentication, Name, PolicyBody, PolicyName};
 use http::{HeaderName, Request};
 use router::RequestInfo;
 
-pub use self::admission::Admission;
 use self::basic::{Basic, Verifiers};
 use self::cors::Cors;
 pub use self::denial::Denial;
+pub use self::evaluation::PolicyEvaluation;
 use self::external::{External, ResponseStore};
 use self::header_changes::HeaderChanges;
 pub(crate) use self::header_changes::expand_headers;
@@ -38,7 +38,7 @@ pub use self::oidc::LoginCookies;
 use self::oidc::{MetadataCaches, Oidc};
 pub use self::rate_limit_store::{RateLimitStore, StoreSettings};
 use crate::budget::Charge;
-use crate::protocol::headers::Origin;
+use crate::protocol::headers::RequestSource;
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
 
@@ -150,11 +150,11 @@ impl Policies {
 }
 
 /// The input to policy evaluation.
-pub struct AdmissionRequest<'a> {
+pub struct PolicyInput<'a> {
     /// The request, with the trusted client address and scheme.
     pub info: RequestInfo<'a>,
-    /// The origin of the request.
-    pub origin: &'a Origin<'a>,
+    /// Who sent the request, and how it arrived.
+    pub source: &'a RequestSource<'a>,
     /// The host's routes, used when the authentication service is on the same host.
     pub host: &'a dyn SubrequestRouter,
     /// The name of the route's fragment.
@@ -177,7 +177,7 @@ pub trait SubrequestRouter: Sync {
     fn route_subrequest(
         &self,
         info: &RequestInfo<'_>,
-        origin: &Origin<'_>,
+        source: &RequestSource<'_>,
         authorized_by: &[Arc<PolicyName>],
         request: &mut Request<Bytes>,
     ) -> Result<&Pool, String>;

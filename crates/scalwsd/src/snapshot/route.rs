@@ -11,7 +11,7 @@ use super::MatchedHost;
 use crate::forward::{Forward, Shares};
 use crate::policy::{Policies, RouteChecks, SubrequestRouter};
 use crate::protocol::final_status;
-use crate::protocol::headers::{HeaderEdits, Origin};
+use crate::protocol::headers::{HeaderEdits, RequestSource};
 use crate::telemetry::route_metrics::FragmentSeries;
 use crate::upstream::{Pool, Pools};
 
@@ -158,7 +158,7 @@ impl SubrequestRouter for MatchedHost<'_> {
     fn route_subrequest(
         &self,
         info: &RequestInfo<'_>,
-        origin: &Origin<'_>,
+        source: &RequestSource<'_>,
         authorized_by: &[Arc<PolicyName>],
         request: &mut Request<Bytes>,
     ) -> Result<&Pool, String> {
@@ -173,7 +173,7 @@ impl SubrequestRouter for MatchedHost<'_> {
             return Err(router::EarlyResponse::SharedHost.to_string());
         }
         let admits = |client| route.checks.admits_subrequest(&RequestInfo { client, ..*info }, authorized_by);
-        if !origin.clients().all(admits) {
+        if !source.clients().all(admits) {
             return Err(
                 "the route to the service requires credentials, denies the client address or has a rule that matches"
                     .into(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Pool;
-use super::health::Admission;
+use super::health::Availability;
 use super::member::{FULL_WEIGHT, Load, Member};
 use super::member_sets::{Group, MemberList};
 use crate::clock;
@@ -81,22 +81,22 @@ impl Selection<'_> {
         weight == FULL_WEIGHT || rand::random_ratio(weight, FULL_WEIGHT)
     }
 
-    /// The caller must use the member if the result is [`Admission::Probe`].
-    fn admit(&self, member: &Member) -> Admission {
+    /// The caller must use the member if the result is [`Availability::Probe`].
+    fn admit(&self, member: &Member) -> Availability {
         match self.strategy {
-            _ if !self.is_reachable(member) => Admission::Ejected,
-            Strategy::LeastConnections => Admission::Healthy,
+            _ if !self.is_reachable(member) => Availability::Ejected,
+            Strategy::LeastConnections => Availability::Healthy,
             _ if self.tried.is_empty() => member.health().admit(self.now_ms),
             // A request that has already failed once is not used as a probe.
-            _ if member.is_ejected() => Admission::Ejected,
-            _ => Admission::Healthy,
+            _ if member.is_ejected() => Availability::Ejected,
+            _ => Availability::Healthy,
         }
     }
 
     fn by_key<'m>(&self, members: &'m MemberList, key: u64) -> Option<&'m Arc<Member>> {
         let keeps_keys = |member: &Member| !member.health().is_confirmed_outlier();
         let owner = members.by_key(key, |member| self.is_reachable(member));
-        if owner.is_some_and(|owner| self.admit(owner) != Admission::Ejected || keeps_keys(owner)) {
+        if owner.is_some_and(|owner| self.admit(owner) != Availability::Ejected || keeps_keys(owner)) {
             return owner;
         }
         members
@@ -122,18 +122,19 @@ impl Selection<'_> {
             (0..members.len().min(skips)).find_map(|_| {
                 let index = turn.fetch_add(1, Ordering::Relaxed) % members.len();
                 let member = members.get(index)?;
-                let admission = self.admit(member);
-                (admission != Admission::Ejected).then_some((index, member, admission))
+                let availability = self.admit(member);
+                (availability != Availability::Ejected).then_some((index, member, availability))
             })
         };
-        let (mut index, mut member, mut admission) = next_turn()?;
+        let (mut index, mut member, mut availability) = next_turn()?;
         for _ in 0..SLOW_START_SKIPS_MAX {
-            if admission == Admission::Probe || self.takes_turn(member) {
+            if availability == Availability::Probe || self.takes_turn(member) {
                 break;
             }
-            (index, member, admission) = next_turn()?;
+            (index, member, availability) = next_turn()?;
         }
-        if admission == Admission::Probe || matches!(self.strategy, Strategy::RoundRobin(_)) || member.load() == 0 {
+        if availability == Availability::Probe || matches!(self.strategy, Strategy::RoundRobin(_)) || member.load() == 0
+        {
             return Some(member);
         }
         // A member that fails fast always has the lowest load, so it gets only its own turns.

@@ -52,7 +52,7 @@ pub(super) struct FailedAttempt {
 
 /// Whether a member may get a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Admission {
+pub(super) enum Availability {
     Healthy,
     /// The member is ejected, and this request tests it.
     Probe,
@@ -203,15 +203,15 @@ impl<G> Health<G> {
 
     /// Admits one request per interval to an ejected member. The interval doubles until the member responds, so a probe
     /// needs no result.
-    pub(super) fn admit(&mut self, now_ms: u64) -> Admission {
+    pub(super) fn admit(&mut self, now_ms: u64) -> Availability {
         match self.streak.as_mut().and_then(|streak| streak.ejection.as_mut()) {
-            None => Admission::Healthy,
-            Some(ejection) if now_ms < ejection.next_probe_ms => Admission::Ejected,
+            None => Availability::Healthy,
+            Some(ejection) if now_ms < ejection.next_probe_ms => Availability::Ejected,
             Some(ejection) => {
                 let (initial, max) = PROBE_INTERVAL_MS;
                 ejection.next_probe_ms = now_ms + max.min(initial << ejection.probes.min(8));
                 ejection.probes = ejection.probes.saturating_add(1);
-                Admission::Probe
+                Availability::Probe
             }
         }
     }
@@ -273,10 +273,10 @@ mod tests {
     fn probes_are_single_and_become_rarer_until_a_response() {
         let mut health = ejected();
         let twice_a_second = (0..400).flat_map(|second| [second; 2]);
-        let probes: Vec<u64> = twice_a_second.filter(|s| health.admit(s * 1_000) == Admission::Probe).collect();
+        let probes: Vec<u64> = twice_a_second.filter(|s| health.admit(s * 1_000) == Availability::Probe).collect();
         assert_eq!(probes, [1, 31, 91, 211, 331]);
         assert!(health.record_response(true));
-        assert_eq!(health.admit(400_000), Admission::Healthy);
+        assert_eq!(health.admit(400_000), Availability::Healthy);
     }
 
     #[test]
@@ -314,7 +314,7 @@ mod tests {
         health.check_server_errors(1, 0).unwrap();
         assert!(health.eject(1_000, || ()));
         assert!(!health.record_server_error() && !health.is_confirmed_outlier(), "a request that was in flight");
-        assert_eq!(health.admit(1_000), Admission::Probe);
+        assert_eq!(health.admit(1_000), Availability::Probe);
         assert!(!health.record_server_error() && health.is_confirmed_outlier(), "the probe");
         assert!(health.record_response(false));
     }

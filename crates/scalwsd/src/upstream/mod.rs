@@ -1,5 +1,6 @@
 //! Sends requests to the members of a pool, with load balancing, connection reuse, timeouts and retries.
 
+mod active_connection;
 mod address_family;
 mod balancing;
 mod connections;
@@ -7,7 +8,6 @@ pub mod dns;
 mod fallback;
 pub mod freshness;
 mod health;
-mod lease;
 mod locality;
 pub mod member;
 pub mod member_sets;
@@ -42,10 +42,10 @@ use tokio::time::Instant;
 use crate::budget::{BackendId, Budget, Cost, EVICTED, NEARLY_FULL};
 use crate::protocol::body::{Account, RequestBody, ResponseBody};
 use crate::protocol::headers::{excess_memory, request_memory};
+pub use active_connection::ActiveConnection;
 pub use balancing::Strategy;
 pub use connections::DEFAULT_IDLE_MS;
 pub use fallback::Fallback;
-pub use lease::Lease;
 pub use locality::Locality;
 use member_sets::Targets;
 pub use other_servers::OtherServers;
@@ -160,8 +160,8 @@ impl Pool {
     /// Fails if no member responds in time.
     pub async fn send(&self, request: Request<Bytes>, limit: Duration) -> Result<Response<ResponseBody>, SendError> {
         let deadline = Instant::now() + limit;
-        let UpstreamResponse { response, lease, .. } = self.send_head(request, deadline).await?;
-        Ok(ResponseBody::upstream(response, 0, Some(deadline), Box::new(lease)))
+        let UpstreamResponse { response, connection, .. } = self.send_head(request, deadline).await?;
+        Ok(ResponseBody::upstream(response, 0, Some(deadline), Box::new(connection)))
     }
 
     /// Like [`Pool::send`], but `deadline` covers only the response head.

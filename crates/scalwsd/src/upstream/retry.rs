@@ -23,7 +23,7 @@ use super::member::{ConnectError, Load};
 use super::outliers::PendingAttempt;
 use super::sender::{SendFailure, Sender, encode_head};
 use super::sharing::{Client, Sharing};
-use super::{Lease, Pool, SendError, Strategy, Timeouts};
+use super::{ActiveConnection, Pool, SendError, Strategy, Timeouts};
 use crate::budget::Charge;
 use crate::clock;
 use crate::protocol::body::{BodyError, Progress, ReceivedBody, RequestBody, Stage};
@@ -76,13 +76,13 @@ pub struct UpstreamResponse {
     /// The response, with its body unread.
     pub response: Response<ReceivedBody>,
     /// The member and the connection.
-    pub lease: Lease,
+    pub connection: ActiveConnection,
     /// The deadline for the response body.
     pub deadline: Option<Instant>,
 }
 
 impl UpstreamResponse {
-    /// Makes the data that waits for the client count for `charge`, until the lease is released.
+    /// Makes the data that waits for the client count for `charge`, until the connection is released.
     pub(crate) fn charge_to(&mut self, charge: &Charge) {
         let body = self.response.body();
         body.charge_to(charge);
@@ -90,7 +90,7 @@ impl UpstreamResponse {
             return;
         }
         charge.set_responding();
-        self.lease.sender.memory.charge_to(charge);
+        self.connection.sender.memory.charge_to(charge);
     }
 }
 
@@ -204,7 +204,7 @@ impl Attempts<'_> {
                 }
                 observer.on_retry();
             }
-            let (load, connection) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
+            let (load, choice) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
             if let Some(restriction) = &self.pool.restriction {
                 restriction
@@ -212,7 +212,7 @@ impl Attempts<'_> {
                     .map_err(|why| SendError::new(Reason::UpstreamConnect, StatusCode::BAD_GATEWAY, why))?;
             }
             observer.on_attempt(address);
-            let (result, decision) = self.attempt(request, head.as_deref(), load, connection, observer).await;
+            let (result, decision) = self.attempt(request, head.as_deref(), load, choice, observer).await;
             let is_success = result.as_ref().is_ok_and(|upstream| !upstream.response.status().is_server_error());
             if decision == Decision::Stop && is_success {
                 self.pool.targets.retry_budget.record_success(began_ms);
@@ -324,7 +324,7 @@ impl Attempts<'_> {
         request: &mut Request<RequestBody>,
         head: Option<&[u8]>,
         mut load: Load,
-        connection: ConnectionChoice,
+        choice: ConnectionChoice,
         observer: &mut impl AttemptObserver,
     ) -> (Result<UpstreamResponse, SendError>, Decision) {
         let key = self.pool.connection_key(self.head_bytes);
@@ -332,9 +332,9 @@ impl Attempts<'_> {
         let deadline = self.timeouts.attempt_deadline(self.deadline);
         let upgrade = request.headers().contains_key(UPGRADE);
         let pending = PendingAttempt::begin(self.pool, load.member(), self.progress);
-        let sharing = Sharing::after(request, self.client, matches!(connection, ConnectionChoice::Pinned(_)));
+        let sharing = Sharing::after(request, self.client, matches!(choice, ConnectionChoice::Pinned(_)));
         let header = self.client.and_then(|client| client.proxy_header);
-        let idle = match connection {
+        let idle = match choice {
             ConnectionChoice::Pinned(sender) => Some(*sender),
             ConnectionChoice::IdleOrNew if !upgrade && header.is_none() => {
                 let limits = stale_limits.unwrap_or(ReuseLimits::idle_for(self.keep_alive_ms));
@@ -398,8 +398,8 @@ impl Attempts<'_> {
                 }
                 let decision = Decision::RetryOtherMember
                     .only_if(replayable && self.retry.on_status.contains(&response.status().as_u16()));
-                let lease = Lease { load, key, sender, sharing };
-                return (Ok(UpstreamResponse { response, lease, deadline }), decision);
+                let connection = ActiveConnection { load, key, sender, sharing };
+                return (Ok(UpstreamResponse { response, connection, deadline }), decision);
             }
             Ok(Err(SendFailure { error, is_unprocessed: false, is_unreachable: true, .. })) => {
                 // A firewall may have forgotten a reused connection, in which case the member is healthy.

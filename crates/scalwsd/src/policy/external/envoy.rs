@@ -9,14 +9,14 @@ use prost::Message;
 use router::RequestInfo;
 
 use super::envoy_messages as wire;
-use crate::protocol::headers::Origin;
+use crate::protocol::headers::RequestSource;
 
 pub(super) const CHECK_PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 /// The attributes `source`, `destination` and `request.http`.
 pub(super) struct CheckRequest<'a> {
     pub(super) info: &'a RequestInfo<'a>,
-    pub(super) origin: &'a Origin<'a>,
+    pub(super) source: &'a RequestSource<'a>,
     pub(super) host: &'a str,
     pub(super) id: &'a [u8],
     /// Empty unless the body is forwarded.
@@ -27,7 +27,7 @@ pub(super) struct CheckRequest<'a> {
 
 impl CheckRequest<'_> {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let CheckRequest { info, origin, host, id, body, size } = *self;
+        let CheckRequest { info, source, host, id, body, size } = *self;
         let scheme = if info.https { "https" } else { "http" };
         let pseudo = [(":authority", host), (":method", info.method), (":path", info.target), (":scheme", scheme)];
         let mut headers: BTreeMap<_, _> = pseudo.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
@@ -42,7 +42,7 @@ impl CheckRequest<'_> {
             raw_value: value.as_bytes().to_vec(),
         });
 
-        let protocol = match origin.version {
+        let protocol = match source.version {
             Version::HTTP_10 => "HTTP/1.0",
             Version::HTTP_2 => "HTTP/2",
             _ => "HTTP/1.1",
@@ -60,10 +60,10 @@ impl CheckRequest<'_> {
             raw_body: body.to_vec(),
             header_map: Some(wire::HeaderMap { headers: lines.collect() }),
         };
-        let principal = origin.certificate.and_then(|certificate| certificate.principal.clone()).unwrap_or_default();
+        let principal = source.certificate.and_then(|certificate| certificate.principal.clone()).unwrap_or_default();
         let attributes = wire::AttributeContext {
-            source: Some(wire::Peer { principal, ..peer(origin.client_socket()) }),
-            destination: Some(origin.local.map(peer).unwrap_or_default()),
+            source: Some(wire::Peer { principal, ..peer(source.client_socket()) }),
+            destination: Some(source.local.map(peer).unwrap_or_default()),
             request: Some(wire::Request { http: Some(http) }),
         };
         wire::CheckRequest { attributes: Some(attributes) }.encode_to_vec()
@@ -162,11 +162,11 @@ mod tests {
     use crate::protocol::validate::Authority;
 
     /// Returns the attributes that the service receives.
-    fn attributes(origin: &Origin<'_>) -> wire::AttributeContext {
+    fn attributes(source: &RequestSource<'_>) -> wire::AttributeContext {
         let (head, ()) = http::Request::new(()).into_parts();
         let budget = MatchBudget::default();
-        let info = origin.request_info(&head, "/", None, &budget);
-        let request = CheckRequest { info: &info, origin, host: "a.example", id: b"", body: b"", size: None };
+        let info = source.request_info(&head, "/", None, &budget);
+        let request = CheckRequest { info: &info, source, host: "a.example", id: b"", body: b"", size: None };
         wire::CheckRequest::decode(&request.encode()[..]).unwrap().attributes.unwrap()
     }
 
@@ -183,16 +183,19 @@ mod tests {
             principal: Some("spiffe://a/b".to_owned()),
             variables: Vec::new(),
         };
-        let direct = Origin { peer_port: 4711, ..Origin::direct(client, &authority, &options) };
-        for (origin, expected) in [
+        let direct = RequestSource { peer_port: 4711, ..RequestSource::direct(client, &authority, &options) };
+        for (source, expected) in [
             (direct, "192.0.2.1:4711 HTTP/1.1 "),
-            (Origin { peer: [10, 0, 0, 1].into(), version: Version::HTTP_10, ..direct }, "192.0.2.1:0 HTTP/1.0 "),
             (
-                Origin { certificate: Some(&certificate), version: Version::HTTP_2, ..direct },
+                RequestSource { peer: [10, 0, 0, 1].into(), version: Version::HTTP_10, ..direct },
+                "192.0.2.1:0 HTTP/1.0 ",
+            ),
+            (
+                RequestSource { certificate: Some(&certificate), version: Version::HTTP_2, ..direct },
                 "192.0.2.1:4711 HTTP/2 spiffe://a/b",
             ),
         ] {
-            let attributes = attributes(&origin);
+            let attributes = attributes(&source);
             let wire::Peer { address, principal } = attributes.source.unwrap();
             let wire::SocketAddress { address, port_value } = address.unwrap().socket_address.unwrap();
             let protocol = attributes.request.unwrap().http.unwrap().protocol;

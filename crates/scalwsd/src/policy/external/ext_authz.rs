@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
 use super::{AuthOutput, External, Service, failed, forwarded_headers, sanitized_headers, subrequest_path};
-use crate::policy::{AdmissionRequest, Denial};
+use crate::policy::{Denial, PolicyInput};
 use crate::protocol::body::{Account, BodyStart, Oversize, UnreadBody};
 use crate::protocol::headers::{HeaderEdits, for_client, has_grpc_type};
 use crate::upstream::{Pool, SendError};
@@ -35,48 +35,48 @@ impl External {
     pub(super) async fn authorize(
         &self,
         settings: &ExtAuthz,
-        incoming: &AdmissionRequest<'_>,
+        input: &PolicyInput<'_>,
         body: &mut UnreadBody,
         auth_output: &mut AuthOutput,
     ) -> Result<(), Denial> {
         let Service::Pool(Some(pool)) = &self.service else { return Err(failed("the service's pool is not live")) };
         // The service may compare paths literally, so it must admit each one that a backend could serve.
-        let paths = router::paths_to_authorize(incoming.info.path).ok_or(EarlyResponse::TooManyInterpretations)?;
+        let paths = router::paths_to_authorize(input.info.path).ok_or(EarlyResponse::TooManyInterpretations)?;
         let length = body.length();
-        let BodyStart { data: body, is_complete } = read_body(settings, pool, incoming, body).await?;
+        let BodyStart { data: body, is_complete } = read_body(settings, pool, input, body).await?;
         let size = if is_complete { Some(body.len() as u64) } else { length };
 
         let reserved = [&auth_output.reserved[..], &auth_output.claim_names].concat();
         // A gRPC service reads the URL and method from attributes, so it can inspect the headers that could spoof them.
         let mut sanitized = if settings.grpc {
-            forwarded_headers(incoming.info.headers.clone(), incoming, &reserved, &mut auth_output.id)
+            forwarded_headers(input.info.headers.clone(), input, &reserved, &mut auth_output.id)
         } else {
-            sanitized_headers(incoming, &reserved, &mut auth_output.id)
+            sanitized_headers(input, &reserved, &mut auth_output.id)
         };
         auth_output.apply_edits(&mut sanitized);
         auth_output.set_identity(&mut sanitized);
         let mut headers = headers_for_service(settings, &sanitized);
-        let mut edits = self.header_edits(&RequestInfo { headers: &sanitized, ..incoming.info })?;
+        let mut edits = self.header_edits(&RequestInfo { headers: &sanitized, ..input.info })?;
         let is_partial = HeaderValue::from_static(if is_complete { "false" } else { "true" });
         edits.set(PARTIAL_BODY, (settings.body_bytes > 0).then_some(is_partial));
         edits.apply(&mut headers);
-        incoming.info.budget.check()?;
+        input.info.budget.check()?;
 
-        let written = incoming.info.target;
+        let written = input.info.target;
         let query = written.find('?').map_or("", |at| &written[at..]);
         // Normalized, so that `A.example.` cannot bypass the service's rule for `a.example`.
-        let host = incoming.info.text(&Template(vec![Piece::Host, Piece::Port]));
+        let host = input.info.text(&Template(vec![Piece::Host, Piece::Port]));
         let deadline = Instant::now() + self.timeout;
         let mut first = None;
         for path in &paths {
             let target = [path, query].concat();
-            let info = RequestInfo { target: &target, path, headers: &headers, ..incoming.info };
+            let info = RequestInfo { target: &target, path, headers: &headers, ..input.info };
             let changes = if settings.grpc {
                 let id = auth_output.id.as_ref().map_or(&[][..], HeaderValue::as_bytes);
-                let request = CheckRequest { info: &info, origin: incoming.origin, host: &host, id, body: &body, size };
-                evaluate(call(pool, request.encode(), incoming, deadline).await?, &sanitized)?
+                let request = CheckRequest { info: &info, source: input.source, host: &host, id, body: &body, size };
+                evaluate(call(pool, request.encode(), input, deadline).await?, &sanitized)?
             } else {
-                self.over_http(pool, &AdmissionRequest { info, ..*incoming }, &host, body.clone(), deadline).await?
+                self.over_http(pool, &PolicyInput { info, ..*input }, &host, body.clone(), deadline).await?
             };
             first.get_or_insert(changes);
         }
@@ -93,19 +93,19 @@ impl External {
     async fn over_http(
         &self,
         pool: &Pool,
-        incoming: &AdmissionRequest<'_>,
+        input: &PolicyInput<'_>,
         host: &str,
         body: Bytes,
         deadline: Instant,
     ) -> Result<Allowed, Denial> {
-        let AdmissionRequest { info, origin, charge, .. } = incoming;
+        let PolicyInput { info, source, charge, .. } = input;
         let target = info.target(&self.target);
         info.budget.check()?;
         subrequest_path(&target, info)?;
         let request = Request::builder().method(info.method).uri(&target).header(HOST, host);
         let mut request = request.header(CONTENT_LENGTH, body.len()).body(body).map_err(failed)?;
         request.headers_mut().extend(info.headers.clone());
-        origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
+        source.mark_subrequest(request.headers_mut(), Purpose::Authentication);
 
         let response = pool.send(request, deadline - Instant::now()).await.map_err(failed)?;
         let (response, body) = for_client(response).into_parts();
@@ -138,18 +138,18 @@ impl External {
 async fn read_body(
     settings: &ExtAuthz,
     pool: &Pool,
-    incoming: &AdmissionRequest<'_>,
+    input: &PolicyInput<'_>,
     body: &mut UnreadBody,
 ) -> Result<BodyStart, Denial> {
     let is_empty = body.length() == Some(0);
     // The client of a streaming call may wait for a response before it sends anything more.
-    let may_stream = incoming.origin.version == Version::HTTP_2 && has_grpc_type(incoming.info.headers);
+    let may_stream = input.source.version == Version::HTTP_2 && has_grpc_type(input.info.headers);
     if is_empty || settings.body_bytes == 0 || (settings.partial_body && may_stream) {
         return Ok(BodyStart { data: Bytes::new(), is_complete: is_empty });
     }
 
     // Many namespaces may use one service, so each buffers within its own quota.
-    let route = FragmentName::from_name(incoming.fragment).map_err(failed)?.source;
+    let route = FragmentName::from_name(input.fragment).map_err(failed)?.source;
     let account = Account { buffers: Arc::clone(&pool.account.buffers), namespace: route.namespace.into() };
     let oversize = if settings.partial_body { Oversize::Truncate } else { Oversize::Reject };
     body.peek(&account, settings.body_bytes as usize, oversize).await.map_err(|error| {
@@ -198,19 +198,19 @@ fn denial(status: StatusCode, headers: &HeaderMap, body: Bytes) -> Denial {
 async fn call(
     pool: &Pool,
     mut message: Vec<u8>,
-    incoming: &AdmissionRequest<'_>,
+    input: &PolicyInput<'_>,
     deadline: Instant,
 ) -> Result<CheckResponse, Denial> {
     let [a, b, c, d] = u32::try_from(message.len()).map_err(failed)?.to_be_bytes();
     // The first byte says that the message is not compressed.
     message = [&[0, a, b, c, d][..], &message].concat();
-    let framed = incoming.charge.reserve(message.len() as u64).move_to(message);
+    let framed = input.charge.reserve(message.len() as u64).move_to(message);
     let request = Request::post(envoy::CHECK_PATH).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");
     let mut request = request.body(framed).map_err(failed)?;
-    incoming.origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
+    input.source.mark_subrequest(request.headers_mut(), Purpose::Authentication);
 
     let (response, body) = pool.send(request, deadline - Instant::now()).await.map_err(failed)?.into_parts();
-    let (body, trailers) = body.read_to_end(RESPONSE_BYTES_MAX, incoming.charge).await.map_err(failed)?;
+    let (body, trailers) = body.read_to_end(RESPONSE_BYTES_MAX, input.charge).await.map_err(failed)?;
     let code = trailers.as_ref().unwrap_or(&response.headers).get("grpc-status");
     if response.status != StatusCode::OK || code.is_none_or(|code| code != "0") {
         return Err(failed(format_args!("the service returned {} with grpc-status {code:?}", response.status)));

@@ -25,7 +25,7 @@ use router::{Reason, RequestInfo};
 use self::cache::Cache;
 pub(super) use self::response_store::ResponseStore;
 use super::header_changes::read_file;
-use super::{AdmissionRequest, Denial};
+use super::{Denial, PolicyInput};
 use crate::clock;
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
@@ -159,21 +159,21 @@ impl External {
     /// Sends the subrequest and evaluates its response.
     pub(super) async fn check(
         &self,
-        incoming: &AdmissionRequest<'_>,
+        input: &PolicyInput<'_>,
         body: &mut UnreadBody,
         auth_output: &mut AuthOutput,
     ) -> Result<(), Denial> {
         if let Some((settings, changes)) = self.ext_authz.as_deref() {
             auth_output.edits.push(changes.clone());
-            return Box::pin(self.authorize(settings, incoming, body, auth_output)).await;
+            return Box::pin(self.authorize(settings, input, body, auth_output)).await;
         }
-        let headers = self.call(incoming, auth_output).await?;
+        let headers = self.call(input, auth_output).await?;
         // A rewrite can turn `//app/admin` into `/admin`, so the service must also admit the path that was routed.
-        let merged = incoming.rewrites_path.then(|| router::merged_path(incoming.info.path));
-        if let Some(path) = merged.filter(|merged| merged != incoming.info.path) {
-            let target = incoming.info.query().map_or_else(|| path.clone(), |query| format!("{path}?{query}"));
-            let info = RequestInfo { target: &target, path: &path, captures: None, ..incoming.info };
-            Box::pin(self.call(&AdmissionRequest { info, ..*incoming }, auth_output)).await?;
+        let merged = input.rewrites_path.then(|| router::merged_path(input.info.path));
+        if let Some(path) = merged.filter(|merged| merged != input.info.path) {
+            let target = input.info.query().map_or_else(|| path.clone(), |query| format!("{path}?{query}"));
+            let info = RequestInfo { target: &target, path: &path, captures: None, ..input.info };
+            Box::pin(self.call(&PolicyInput { info, ..*input }, auth_output)).await?;
         }
         auth_output.reserved.extend_from_slice(&self.response_headers);
         auth_output.identity.extend(self.identity(&headers));
@@ -181,13 +181,13 @@ impl External {
     }
 
     /// Returns the headers of a response that admits the request.
-    async fn call(&self, incoming: &AdmissionRequest<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
-        let (pool, request) = self.subrequest(incoming, auth_output)?;
-        let (status, headers) = self.fetch(pool, request, &incoming.info).await?;
+    async fn call(&self, input: &PolicyInput<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
+        let (pool, request) = self.subrequest(input, auth_output)?;
+        let (status, headers) = self.fetch(pool, request, &input.info).await?;
         let cookies = headers.get_all(SET_COOKIE).iter();
         auth_output.for_client.extend(cookies.map(|cookie| (SET_COOKIE, cookie.clone(), self.always_set_cookie)));
         if !status.is_success() {
-            return Err(self.denial(status, &headers, &incoming.info));
+            return Err(self.denial(status, &headers, &input.info));
         }
         Ok(headers)
     }
@@ -235,30 +235,27 @@ impl External {
 
     fn subrequest<'a>(
         &'a self,
-        incoming: &AdmissionRequest<'a>,
+        input: &PolicyInput<'a>,
         auth_output: &mut AuthOutput,
     ) -> Result<(&'a Pool, Request<Bytes>), Denial> {
-        let sanitized = sanitized_headers(incoming, &auth_output.claim_names, &mut auth_output.id);
+        let sanitized = sanitized_headers(input, &auth_output.claim_names, &mut auth_output.id);
         // The service must see the same path as the backend: `/public/../admin` is `/admin` for both.
-        let resolved = router::upstream_target(None, None, &incoming.info, 0).map_err(failed)?;
-        let info = RequestInfo {
-            target: resolved.as_deref().unwrap_or(incoming.info.target),
-            headers: &sanitized,
-            ..incoming.info
-        };
+        let resolved = router::upstream_target(None, None, &input.info, 0).map_err(failed)?;
+        let info =
+            RequestInfo { target: resolved.as_deref().unwrap_or(input.info.target), headers: &sanitized, ..input.info };
         let target = info.target(&self.target);
         let path = subrequest_path(&target, &info)?;
         let subrequest =
             RequestInfo { method: self.method.as_str(), target: &target, path: &path, captures: None, ..info };
         let mut request = Request::builder().method(&self.method).uri(&target).body(Bytes::new()).map_err(failed)?;
         *request.headers_mut() = self.headers(&info)?;
-        request.headers_mut().extend(incoming.origin.client_headers(incoming.info.headers));
-        incoming.origin.mark_subrequest(request.headers_mut(), Purpose::Authentication);
+        request.headers_mut().extend(input.source.client_headers(input.info.headers));
+        input.source.mark_subrequest(request.headers_mut(), Purpose::Authentication);
         let pool = match &self.service {
             Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
-            Service::OwnHost => incoming
+            Service::OwnHost => input
                 .host
-                .route_subrequest(&subrequest, incoming.origin, &auth_output.authorized_by, &mut request)
+                .route_subrequest(&subrequest, input.source, &auth_output.authorized_by, &mut request)
                 .map_err(failed)?,
         };
         info.budget.check()?;
@@ -312,23 +309,19 @@ fn default_headers(auth: &ExternalAuth) -> [(&str, Template); 7] {
 }
 
 /// Returns the headers that a backend would receive, without those that could spoof the original URL or method.
-fn sanitized_headers(
-    incoming: &AdmissionRequest<'_>,
-    reserved: &[HeaderName],
-    id: &mut Option<HeaderValue>,
-) -> HeaderMap {
-    let mut headers = incoming.info.headers.clone();
+fn sanitized_headers(input: &PolicyInput<'_>, reserved: &[HeaderName], id: &mut Option<HeaderValue>) -> HeaderMap {
+    let mut headers = input.info.headers.clone();
     headers::remove_where(&mut headers, |name| {
         let original = name.get(..10).is_some_and(|front| ["x-original", "x_original"].contains(&front));
         original || FORWARD_AUTH_HEADERS.contains(&name)
     });
-    forwarded_headers(headers, incoming, reserved, id)
+    forwarded_headers(headers, input, reserved, id)
 }
 
 /// Changes the client's `headers` as for a backend, and removes the `reserved` ones.
 fn forwarded_headers(
     mut headers: HeaderMap,
-    incoming: &AdmissionRequest<'_>,
+    input: &PolicyInput<'_>,
     reserved: &[HeaderName],
     id: &mut Option<HeaderValue>,
 ) -> HeaderMap {
@@ -336,12 +329,12 @@ fn forwarded_headers(
     if let Some(id) = id.take() {
         headers.insert(X_REQUEST_ID, id);
     }
-    *id = Some(headers::prepare_request(&mut headers, incoming.origin, false));
+    *id = Some(headers::prepare_request(&mut headers, input.source, false));
     // These credentials are addressed to the proxy, which delegates their verification (RFC 9110 section 11.7.2).
-    for credentials in incoming.info.headers.get_all(PROXY_AUTHORIZATION) {
+    for credentials in input.info.headers.get_all(PROXY_AUTHORIZATION) {
         headers.append(PROXY_AUTHORIZATION, credentials.clone());
     }
-    incoming.origin.pass_certificate(&mut headers);
+    input.source.pass_certificate(&mut headers);
     headers
 }
 

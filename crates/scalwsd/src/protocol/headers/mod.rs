@@ -1,7 +1,7 @@
 //! Removes hop-by-hop and spoofed headers.
 
 mod edits;
-mod origin;
+mod request_source;
 pub mod subrequest;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use http::header::{
     HeaderName, HeaderValue, SET_COOKIE, TE,
 };
 use http::{Response, Uri, Version};
-pub use origin::{CertificateHeaders, ForwardingOptions, Origin};
+pub use request_source::{CertificateHeaders, ForwardingOptions, RequestSource};
 
 use crate::budget::{Cost, Reservation};
 
@@ -152,10 +152,10 @@ pub fn clean_trailers(trailers: &mut HeaderMap) {
 ///
 /// Forwarding headers are replaced with trusted values. By default, names with characters other than letters, digits
 /// and `-` are dropped, because many applications treat those characters as `-`.
-pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bool) -> HeaderValue {
-    let options = origin.options;
-    let forwarded = origin.forwarded(headers);
-    let trusted = origin.trusts_all_headers();
+pub fn prepare_request(headers: &mut HeaderMap, source: &RequestSource<'_>, keep_te: bool) -> HeaderValue {
+    let options = source.options;
+    let forwarded = source.forwarded(headers);
+    let trusted = source.trusts_all_headers();
     // Remove hop-by-hop headers first, so that `Connection` cannot remove the headers set below.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
     remove_hop_by_hop_and(headers, |name| match name {
@@ -171,7 +171,7 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
     }
     join_cookies(headers);
     headers.reserve(FORWARDING_HEADERS);
-    origin.set_headers(headers, forwarded);
+    source.set_headers(headers, forwarded);
     let is_harmless = |id: &[u8]| (1..=128).contains(&id.len()) && id.iter().all(u8::is_ascii_graphic);
     let id = match headers.entry(X_REQUEST_ID) {
         Entry::Vacant(entry) => entry.insert(new_request_id()).clone(),
@@ -181,7 +181,7 @@ pub fn prepare_request(headers: &mut HeaderMap, origin: &Origin<'_>, keep_te: bo
             id
         }
     };
-    for edits in origin.listener_headers() {
+    for edits in source.listener_headers() {
         edits.apply(headers);
     }
     id
@@ -255,7 +255,7 @@ mod tests {
         let authority = Authority { written: "a.example:8080".to_owned(), host: "a.example".to_owned() };
         let client = Hop { address: "192.0.2.7".parse().unwrap(), https: true, port: 8443 };
         let mut headers = map(pairs);
-        prepare_request(&mut headers, &Origin::direct(client, &authority, &ForwardingOptions::default()), true);
+        prepare_request(&mut headers, &RequestSource::direct(client, &authority, &ForwardingOptions::default()), true);
         headers
     }
 
@@ -322,7 +322,7 @@ mod tests {
         let authority = Authority { written: "a".to_owned(), host: "a".to_owned() };
         let client = Hop { address: "::1".parse().unwrap(), https: false, port: 80 };
         let mut headers = map(&[("te", "trailers")]);
-        prepare_request(&mut headers, &Origin::direct(client, &authority, &ForwardingOptions::default()), false);
+        prepare_request(&mut headers, &RequestSource::direct(client, &authority, &ForwardingOptions::default()), false);
         assert!(!headers.contains_key("te"));
     }
 

@@ -10,34 +10,34 @@ use super::external::AuthOutput;
 use super::header_changes::{HeaderChanges, expand_headers, header_value};
 use super::jwt::{Claims, bearer_token};
 use super::limits::Counted;
-use super::{AdmissionRequest, Authenticator, Denial, PolicyState, RouteChecks, Slot};
+use super::{Authenticator, Denial, PolicyInput, PolicyState, RouteChecks, Slot};
 use crate::clock;
 use crate::protocol::body::UnreadBody;
 use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
 
-/// The policy state of one request.
+/// The evaluation of a route's policies for one request, and the header changes that result from it.
 #[derive(Debug)]
-pub struct Admission<'a> {
+pub struct PolicyEvaluation<'a> {
     checks: &'a RouteChecks,
     /// The CORS policy, and what it grants to the request.
     cors: Option<(&'a Cors, Option<Grant>)>,
     auth_output: AuthOutput,
-    /// The expanded values of the response headers, in the order of [`Admission::header_changes`].
+    /// The expanded values of the response headers, in the order of [`PolicyEvaluation::header_changes`].
     response_values: Vec<Option<HeaderValue>>,
     /// Whether `Authorization` holds a token that a policy has validated.
     has_valid_token: bool,
 }
 
-impl<'a> Admission<'a> {
+impl<'a> PolicyEvaluation<'a> {
     /// Prepares to run `checks` for a request with these headers.
-    pub fn new(checks: &'a RouteChecks, headers: &HeaderMap) -> Admission<'a> {
+    pub fn new(checks: &'a RouteChecks, headers: &HeaderMap) -> PolicyEvaluation<'a> {
         let cors = checks.cors_policy().and_then(|at| {
             let policy = &checks.policies()[at];
             let cors = policy.payload.cors.as_deref()?;
             Some((cors, cors.grant(policy.cors()?, headers)))
         });
         let auth_output = AuthOutput::default();
-        Admission { checks, cors, auth_output, response_values: Vec::new(), has_valid_token: false }
+        PolicyEvaluation { checks, cors, auth_output, response_values: Vec::new(), has_valid_token: false }
     }
 
     fn policies(&self) -> impl DoubleEndedIterator<Item = &'a PolicyState> + use<'a> {
@@ -49,7 +49,7 @@ impl<'a> Admission<'a> {
         self.policies().rev().filter_map(|policy| policy.headers.as_deref())
     }
 
-    /// Expands the response headers for [`Admission::decorate`], which runs after the request has been sent.
+    /// Expands the response headers for [`PolicyEvaluation::decorate`], which runs after the request has been sent.
     pub fn expand_response_headers(&mut self, info: &RequestInfo<'_>) {
         if self.header_changes().all(|changes| changes.response.is_empty()) {
             return;
@@ -73,16 +73,16 @@ impl<'a> Admission<'a> {
     /// The error is the response.
     pub async fn decide(
         &mut self,
-        incoming: &AdmissionRequest<'_>,
+        input: &PolicyInput<'_>,
         body: &mut UnreadBody,
         slots: &mut Vec<Slot>,
     ) -> Result<(), Denial> {
         let checks = self.checks;
         let request = CheckedRequest {
-            info: &incoming.info,
-            tls: incoming.origin.tls,
-            subrequests: incoming.origin.subrequests,
-            blocked: &incoming.origin.options.blocked,
+            info: &input.info,
+            tls: input.source.tls,
+            subrequests: input.source.subrequests,
+            blocked: &input.source.options.blocked,
             body_length: body.length(),
         };
         // The index of the last policy whose limits count by a claim of a valid token, and the hash of that claim.
@@ -91,9 +91,9 @@ impl<'a> Admission<'a> {
             match checks.run(check, &request)? {
                 None => {}
                 Some(Pending::Limits(at)) => {
-                    let RequestInfo { client: address, headers, .. } = incoming.info;
+                    let RequestInfo { client: address, headers, .. } = input.info;
                     let claim = claim.filter(|(policy, _)| *policy == at).map(|(_, hash)| hash);
-                    let request = Counted { address, headers, claim, fragment: incoming.fragment };
+                    let request = Counted { address, headers, claim, fragment: input.fragment };
                     if let Some(limits) = &checks.policies()[at].payload.limits {
                         slots.extend(limits.take(request, clock::now_ns())?);
                         if limits.is_fleet_wide() {
@@ -102,7 +102,7 @@ impl<'a> Admission<'a> {
                     }
                 }
                 // Boxed to keep the future small for requests that need no credentials.
-                Some(Pending::Credentials(at)) => Box::pin(self.authenticate(at, incoming, body, &mut claim)).await?,
+                Some(Pending::Credentials(at)) => Box::pin(self.authenticate(at, input, body, &mut claim)).await?,
             }
         }
         Ok(())
@@ -112,7 +112,7 @@ impl<'a> Admission<'a> {
     async fn authenticate(
         &mut self,
         at: usize,
-        incoming: &AdmissionRequest<'_>,
+        input: &PolicyInput<'_>,
         body: &mut UnreadBody,
         claim: &mut Option<(usize, u64)>,
     ) -> Result<(), Denial> {
@@ -121,7 +121,7 @@ impl<'a> Admission<'a> {
         let mut has_passed = false;
         let mut denied = None;
         for authenticator in &policy.payload.authenticators {
-            match self.verify(at, authenticator, incoming, body, claim).await {
+            match self.verify(at, authenticator, input, body, claim).await {
                 Ok(()) if one_suffices => return Ok(()),
                 Ok(()) => has_passed = true,
                 Err(denial) if one_suffices => denied = Some(denial.after(denied)),
@@ -137,13 +137,13 @@ impl<'a> Admission<'a> {
         &mut self,
         at: usize,
         authenticator: &Authenticator,
-        incoming: &AdmissionRequest<'_>,
+        input: &PolicyInput<'_>,
         body: &mut UnreadBody,
         claim: &mut Option<(usize, u64)>,
     ) -> Result<(), Denial> {
         let checks = self.checks;
         let policy = &checks.policies()[at].payload;
-        let RequestInfo { client, headers, .. } = incoming.info;
+        let RequestInfo { client, headers, .. } = input.info;
         let mut count_by = |valid: &Claims| {
             if let Some(hash) = policy.limits.as_ref().and_then(|limits| limits.hash_claim(valid)) {
                 *claim = Some((at, hash));
@@ -159,7 +159,7 @@ impl<'a> Admission<'a> {
                 Ok(())
             }
             Authenticator::Oidc(oidc) => {
-                let valid = oidc.check(&incoming.info, incoming.login_cookies).await?;
+                let valid = oidc.check(&input.info, input.login_cookies).await?;
                 self.auth_output.add_claims(oidc.headers(&valid)?);
                 count_by(&valid);
                 Ok(())
@@ -167,9 +167,9 @@ impl<'a> Admission<'a> {
             Authenticator::External(external) => {
                 self.auth_output.claim_names = self.claim_names().cloned().collect();
                 let hidden = checks.headers_for_policy(at, headers);
-                let info = RequestInfo { headers: hidden.as_ref().unwrap_or(headers), ..incoming.info };
-                let incoming = AdmissionRequest { info, ..*incoming };
-                Box::pin(external.check(&incoming, body, &mut self.auth_output)).await
+                let info = RequestInfo { headers: hidden.as_ref().unwrap_or(headers), ..input.info };
+                let input = PolicyInput { info, ..*input };
+                Box::pin(external.check(&input, body, &mut self.auth_output)).await
             }
         }
     }
@@ -194,7 +194,7 @@ impl<'a> Admission<'a> {
         }
     }
 
-    /// Returns the headers for variables that are expanded before [`Admission::redact`], or `None` if the route has no
+    /// Returns the headers for variables that are expanded before [`PolicyEvaluation::redact`], or `None` if the route has no
     /// authentication.
     pub fn headers_for_variables(&self, headers: &HeaderMap) -> Option<HeaderMap> {
         self.authenticators().next()?;

@@ -1,4 +1,4 @@
-//! Opens connections for a pool and leases them to requests.
+//! Opens the connections of a pool, and holds one while a request uses it.
 
 use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
@@ -18,16 +18,16 @@ use crate::protocol::http1::Connection;
 /// The default and minimum size limit for a response head.
 const HEAD_BYTES: u32 = 64 * 1024;
 
-/// A request's use of a member and a connection, until the response ends.
+/// A connection to a member while a request uses it. The request counts for the member's load until this is dropped.
 #[derive(Debug)]
-pub struct Lease {
+pub struct ActiveConnection {
     pub(super) load: Load,
     pub(super) key: ConnectionKey,
     pub(super) sender: Sender,
     pub(super) sharing: Sharing,
 }
 
-impl Lease {
+impl ActiveConnection {
     /// Returns the member.
     pub fn member(&self) -> &Member {
         self.load.member()
@@ -47,7 +47,7 @@ impl Lease {
     }
 }
 
-impl BodyObserver for Lease {
+impl BodyObserver for ActiveConnection {
     fn on_end(self: Box<Self>, _: u64, complete: bool) {
         if complete {
             self.release();

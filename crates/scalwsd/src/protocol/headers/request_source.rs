@@ -1,4 +1,4 @@
-//! Describes the origin of a request and reports it to the upstream in headers.
+//! Describes the source of a request and reports it to the upstream in headers.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -41,9 +41,9 @@ pub struct ForwardingOptions {
     pub request_headers: HeaderEdits,
 }
 
-/// The origin of a request, based on the connection and on trusted proxies.
+/// Who sent a request and how it arrived, according to its connection and to trusted proxies.
 #[derive(Clone, Copy, Debug)]
-pub struct Origin<'a> {
+pub struct RequestSource<'a> {
     /// The client's address.
     pub client: IpAddr,
     /// Whether the client used HTTPS, possibly to an earlier proxy.
@@ -97,11 +97,11 @@ pub(super) struct Forwarded {
     authority: Option<String>,
 }
 
-impl<'a> Origin<'a> {
-    /// Returns the origin of a directly connected client without a certificate.
-    pub fn direct(client: Hop, authority: &'a Authority, options: &'a ForwardingOptions) -> Origin<'a> {
+impl<'a> RequestSource<'a> {
+    /// Returns the source of a directly connected client without a certificate.
+    pub fn direct(client: Hop, authority: &'a Authority, options: &'a ForwardingOptions) -> RequestSource<'a> {
         let Hop { address, https, port } = client;
-        Origin {
+        RequestSource {
             client: address,
             https,
             port,
