@@ -13,21 +13,16 @@ use crate::protocol::headers::RequestSource;
 use crate::snapshot::route::Action;
 use crate::telemetry::RequestRecord;
 
-/// The parts of a request. The head is borrowed to keep nested futures small.
-pub(super) struct Exchange<'a> {
-    pub(super) record: Box<RequestRecord>,
-    pub(super) head: &'a mut Parts,
-    pub(super) body: UnreadBody,
-    pub(super) charge: &'a Charge,
-}
-
+/// Returns the response of the action. The head is borrowed to keep nested futures small.
 pub(super) async fn run(
     routed: &Routed<'_>,
     source: &RequestSource<'_>,
     evaluation: &PolicyEvaluation<'_>,
-    exchange: Exchange<'_>,
+    record: Box<RequestRecord>,
+    head: &mut Parts,
+    mut body: UnreadBody,
+    charge: &Charge,
 ) -> Response<ResponseBody> {
-    let Exchange { record, head, mut body, charge } = exchange;
     evaluation.redact(&mut head.headers);
     let Routed { route, found, path, budget, .. } = routed;
     let captures = found.captures.as_ref();

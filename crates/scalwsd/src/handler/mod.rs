@@ -9,14 +9,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use config::HostOptions;
 use http::request::Parts;
 use http::{Response, StatusCode};
 use router::{EarlyResponse, Hop, MatchBudget, Reason, RequestInfo};
 use tokio::sync::watch;
 
-use self::action::Exchange;
-use self::routing::{Routed, Target, Unrouted};
+use self::routing::{Routed, Unrouted};
 use crate::budget::{Budget, Charge, EVICTED};
 use crate::forward::{denied, grpc};
 use crate::peer::{OpenConnections, Peer};
@@ -143,9 +141,15 @@ impl Handler {
         if let Some(host) = &host {
             record.set_host(host.name());
         }
-        let target = Target { name: &authority.host, host: host.as_ref(), sni_host: sni_host.as_ref() };
-        let mut decoration = Decoration::new(options, target.options(), client, head);
-        let routed = match routing::route(&snapshot, listener, peer, target, head, &budget, &mut record) {
+        let mut decoration = Decoration::new(options, host.as_ref().or(sni_host.as_ref()), client, head);
+        let routed = match routing::route(
+            &snapshot,
+            listener,
+            peer,
+            &routing::incoming_request(peer, head, &authority.host, host.as_ref(), sni_host.as_ref(), &budget),
+            &budget,
+            &mut record,
+        ) {
             Ok(routed) => routed,
             Err(unrouted) => {
                 let source = peer.request_source(client, &authority, &options.forwarding, head.version, None);
@@ -179,7 +183,7 @@ impl Handler {
         let response = match admit(&routed, &source, head, &mut body, &mut evaluation, &mut record, charge).await {
             Ok(()) => {
                 source.computed_headers = computed.as_ref().map(|computed| &computed.for_backend);
-                action::run(&routed, &source, &evaluation, Exchange { record, head, body, charge }).await
+                action::run(&routed, &source, &evaluation, record, head, body, charge).await
             }
             Err(mut denial) => {
                 login_cookies = denial.take_login_cookies();
@@ -262,7 +266,9 @@ struct Decoration<'a> {
 }
 
 impl<'a> Decoration<'a> {
-    fn new(options: &'a ListenerOptions, host: HostOptions, client: Hop, head: &Parts) -> Decoration<'a> {
+    /// `host` is the host of the request, or else that of the connection's server name.
+    fn new(options: &'a ListenerOptions, host: Option<&MatchedHost<'_>>, client: Hop, head: &Parts) -> Decoration<'a> {
+        let host = host.map(MatchedHost::options).unwrap_or_default();
         let with_hsts = client.https && !host.omit_hsts;
         let grpc_errors = host.grpc_errors && grpc::is_request(head);
         Decoration { options, with_hsts, grpc_errors, computed_headers: HeaderEdits::default() }

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::HostOptions;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
-use http::{Method, Response, StatusCode, Version};
+use http::{Response, StatusCode, Version};
 use router::{Access, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Reason};
 
 use crate::forward::{denied, fixed_response, local_response};
@@ -17,22 +16,6 @@ use crate::snapshot::route::{self, Route, Routes};
 use crate::snapshot::{Handshake, Host, Listener, MatchedHost, Protocol, Snapshot, is_unrouted_stream};
 use crate::telemetry::RequestRecord;
 use crate::tls::client_auth::{self, ClientAuth, ClientAuthResult};
-
-/// The hosts that a request names.
-#[derive(Clone, Copy)]
-pub(super) struct Target<'a> {
-    /// The host name of the request.
-    pub(super) name: &'a str,
-    pub(super) host: Option<&'a MatchedHost<'a>>,
-    pub(super) sni_host: Option<&'a MatchedHost<'a>>,
-}
-
-impl Target<'_> {
-    /// Returns the options for the response: those of the host, or else those of the server name.
-    pub(super) fn options(&self) -> HostOptions {
-        self.host.or(self.sni_host).map(MatchedHost::options).unwrap_or_default()
-    }
-}
 
 /// The result of routing.
 pub(super) struct Routed<'a> {
@@ -68,13 +51,37 @@ pub(super) fn sni_host<'t>(snapshot: &'t Snapshot, peer: &Peer) -> Option<Matche
     snapshot.router.find_host(peer.listener, &peer.server_name).filter(|host| !is_unrouted_stream(host))
 }
 
+/// Returns the router's view of a request for the host `name`.
+pub(super) fn incoming_request<'a, 't>(
+    peer: &Peer,
+    head: &'a Parts,
+    name: &'a str,
+    host: Option<&'t MatchedHost<'t>>,
+    sni_host: Option<&'t MatchedHost<'t>>,
+    budget: &'a MatchBudget,
+) -> IncomingRequest<'a, 't, Routes, Host> {
+    IncomingRequest {
+        method: head.method.as_str(),
+        name,
+        path: head.uri.path(),
+        query: head.uri.query(),
+        headers: &head.headers,
+        tls: peer.tls,
+        has_sni: !peer.server_name.is_empty(),
+        host,
+        sni_host,
+        budget,
+    }
+}
+
 /// Returns the live route of a request, and notes its fragment in `record`.
+///
+/// `budget` is that of `request`. It is passed separately so that the result does not borrow the head.
 pub(super) fn route<'a>(
     snapshot: &Snapshot,
     listener: &Listener,
     peer: &Peer,
-    target: Target<'a>,
-    head: &Parts,
+    request: &IncomingRequest<'_, 'a, Routes, Host>,
     budget: &'a MatchBudget,
     record: &mut RequestRecord,
 ) -> Result<Routed<'a>, Unrouted> {
@@ -82,20 +89,8 @@ pub(super) fn route<'a>(
         let why = "the protocol of the port has changed";
         return Err(Unrouted::Connection(Rejection { status: StatusCode::MISDIRECTED_REQUEST, why }));
     }
-    let request = IncomingRequest {
-        method: head.method.as_str(),
-        name: target.name,
-        path: head.uri.path(),
-        query: head.uri.query(),
-        headers: &head.headers,
-        tls: peer.tls,
-        has_sni: !peer.server_name.is_empty(),
-        host: target.host,
-        sni_host: target.sni_host,
-        budget,
-    };
-    let mut state = ProxyState { snapshot, peer, target, head, client_auth: None };
-    let MatchedRoute { host, found, path } = router::find_route(&request, &mut state)?;
+    let mut state = ProxyState { snapshot, peer, request, client_auth: None };
+    let MatchedRoute { host, found, path } = router::find_route(request, &mut state)?;
     if record.telemetry().access_log.is_on() {
         record.fragment = Some(found.fragment.name().clone());
     }
@@ -104,20 +99,19 @@ pub(super) fn route<'a>(
     Ok(Routed { host, route, found, path, client_auth: state.client_auth, budget })
 }
 
-struct ProxyState<'a> {
+struct ProxyState<'a, 't> {
     snapshot: &'a Snapshot,
     peer: &'a Peer,
-    target: Target<'a>,
-    head: &'a Parts,
+    request: &'a IncomingRequest<'a, 't, Routes, Host>,
     client_auth: Option<Arc<ClientAuthResult>>,
 }
 
-impl router::Environment<Routes, Host> for ProxyState<'_> {
+impl router::Environment<Routes, Host> for ProxyState<'_, '_> {
     type Response = Unrouted;
 
     fn acme_challenge(&mut self) -> Result<(), Unrouted> {
-        if matches!(self.head.method, Method::GET | Method::HEAD)
-            && let Some(body) = self.snapshot.challenges.find(self.target.name, self.head.uri.path())
+        if matches!(self.request.method, "GET" | "HEAD")
+            && let Some(body) = self.snapshot.challenges.find(self.request.name, self.request.path)
         {
             return Err(Unrouted::Challenge(body));
         }
@@ -128,7 +122,7 @@ impl router::Environment<Routes, Host> for ProxyState<'_> {
         let required = client_auth_of(host);
         // A client without SNI has not chosen the catch-all, whose settings must not affect other hosts.
         let ignores_catch_all = self.peer.server_name.is_empty() && required.is_none();
-        let of_sni = if ignores_catch_all { None } else { self.target.sni_host.and_then(client_auth_of) };
+        let of_sni = if ignores_catch_all { None } else { self.request.sni_host.and_then(client_auth_of) };
         let presented = self.peer.client_auth.as_deref();
         self.client_auth = client_auth::admit(required, of_sni, presented).map_err(Unrouted::Connection)?;
         Ok(())
