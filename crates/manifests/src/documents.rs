@@ -9,7 +9,8 @@ use config::ObjectRef;
 use serde_json::Value;
 use translate::{DecodeError, Object, ObjectKind};
 
-use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError, yaml};
+use crate::yaml::{self, Comments};
+use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
 
 /// One object in a file, or one invalid document.
 #[derive(Clone, Debug)]
@@ -91,22 +92,46 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
     documents
 }
 
+/// One document of a file, parsed but not decoded.
+#[derive(Debug)]
+pub struct RawDocument<'a> {
+    /// The 1-based line where the document starts.
+    pub line: usize,
+    /// The source, which may contain keys.
+    pub text: &'a str,
+    /// The value of the document, or the items of a list.
+    pub values: Result<Vec<Value>, ManifestError>,
+}
+
+/// Parses each document of a file, whether or not it is a manifest.
+pub fn raw_documents(bytes: &[u8]) -> Vec<RawDocument<'_>> {
+    let text = match std::str::from_utf8(bytes) {
+        Ok(text) => text,
+        Err(error) => {
+            let values = Err(ManifestError::NotUtf8 { offset: error.valid_up_to() });
+            return vec![RawDocument { line: 1, text: "", values }];
+        }
+    };
+    let parse = |(line, text)| {
+        let values = yaml::values(text, bytes.len(), Comments::Skipped).map_err(|error| offset_line(error, line));
+        RawDocument { line, text, values }
+    };
+    chunks(text).into_iter().filter(|(_, chunk)| !is_blank(chunk)).map(parse).collect()
+}
+
 /// Parses a file into undecoded objects of any kind, with one error per invalid document.
 pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
-    let read = |(line, chunk)| match yaml::values(chunk, bytes.len()) {
+    let flatten = |document: RawDocument<'_>| match document.values {
         Ok(values) => values.into_iter().map(Ok).collect(),
-        Err(error) => vec![Err(offset_line(error, line))],
+        Err(error) => vec![Err(error)],
     };
-    match std::str::from_utf8(bytes) {
-        Ok(text) => chunks(text).into_iter().filter(|(_, chunk)| !is_blank(chunk)).flat_map(read).collect(),
-        Err(error) => vec![Err(ManifestError::NotUtf8 { offset: error.valid_up_to() })],
-    }
+    raw_documents(bytes).into_iter().flat_map(flatten).collect()
 }
 
 fn outcomes(chunk: &str, line: usize, file_len: usize) -> Vec<Outcome> {
     #[cfg(test)]
     assert!(!chunk.contains(tests::PANICS), "injected panic");
-    match yaml::values(chunk, file_len) {
+    match yaml::values(chunk, file_len, Comments::Limited) {
         Ok(values) => values.into_iter().map(decode).collect(),
         Err(error) => {
             vec![Outcome::Refused { object: None, message: offset_line(error, line).to_string() }]
@@ -158,7 +183,8 @@ fn offset_line(error: ManifestError, first_line: usize) -> ManifestError {
     }
 }
 
-fn decode(value: Value) -> Outcome {
+/// Decodes one object as an API server would.
+pub fn decode(value: Value) -> Outcome {
     let object = reference(&value).map(Box::new);
     let kind = value.get("kind").and_then(Value::as_str).unwrap_or_default().to_owned();
     match Object::from_value(value) {

@@ -23,7 +23,7 @@ const MAX_FINDINGS: usize = 1_000;
 /// The finding reason for an unreadable file or directory.
 pub const UNREADABLE: &str = "ManifestUnreadable";
 /// The finding reason for a document that an API server would reject.
-const INVALID: &str = "ManifestInvalid";
+pub const INVALID: &str = "ManifestInvalid";
 /// The finding reason for an object defined twice.
 const DUPLICATE: &str = "ManifestDuplicate";
 /// The finding reason for an unsupported Gateway API kind.

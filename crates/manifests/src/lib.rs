@@ -16,11 +16,11 @@ mod scan;
 mod watch;
 mod yaml;
 
-pub use documents::{Document, Outcome, PANIC_MESSAGE, documents, values};
-pub use index::{Content, FileFinding, Index, UNREADABLE};
+pub use documents::{Document, Outcome, PANIC_MESSAGE, RawDocument, decode, documents, raw_documents, values};
+pub use index::{Content, FileFinding, INVALID, Index, UNREADABLE};
 pub use path::{FilePath, display_path};
 pub use rules::{Unreadable, is_scanned};
-pub use scan::{count_files, read, read_values};
+pub use scan::{FileBytes, count_files, read, read_files, read_values};
 pub use watch::{Directory, Listing, Update};
 
 /// The maximum file size in bytes. An API server allows 1.5 MiB per object, and a file may contain several.

@@ -33,20 +33,37 @@ pub fn read(root: &Path) -> io::Result<Index> {
     Ok(index)
 }
 
+/// The content of a file, which is zeroed on drop because it may contain keys.
+pub type FileBytes = Result<Zeroizing<Vec<u8>>, Unreadable>;
+
+/// Returns the files below `root` that [`read`] would parse, and the directories that cannot be listed.
+///
+/// # Errors
+/// Fails if `root` cannot be listed.
+pub fn read_files(root: &Path) -> io::Result<Vec<(FilePath, FileBytes)>> {
+    let Walk { files, unreadable, .. } = walk_root(root)?;
+    let mut out: Vec<_> = unreadable.into_iter().map(|(path, error)| (path.as_path().into(), Err(error))).collect();
+    for path in files {
+        match read_file(root, &path) {
+            Ok((bytes, _)) => out.push((path, Ok(bytes))),
+            Err(ReadError::Gone) => {}
+            Err(ReadError::Unreadable(error)) => out.push((path, Err(error))),
+        }
+    }
+    Ok(out)
+}
+
 /// Returns the undecoded objects of every kind below `root`, or an error message in their place, each with its path.
 ///
 /// # Errors
 /// Fails if `root` cannot be listed.
 pub fn read_values(root: &Path) -> io::Result<Vec<(FilePath, Result<Value, String>)>> {
-    let Walk { files, unreadable, .. } = walk_root(root)?;
-    let mut out: Vec<_> =
-        unreadable.iter().map(|(path, error)| (path.as_path().into(), Err(error.to_string()))).collect();
-    for path in files {
-        match read_file(root, &path) {
-            Ok((bytes, _)) => {
+    let mut out = Vec::new();
+    for (path, bytes) in read_files(root)? {
+        match bytes {
+            Ok(bytes) => {
                 out.extend(values(&bytes).into_iter().map(|value| (path.clone(), value.map_err(|e| e.to_string()))));
             }
-            Err(ReadError::Gone) => {}
             Err(error) => out.push((path, Err(error.to_string()))),
         }
     }
