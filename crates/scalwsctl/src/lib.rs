@@ -5,6 +5,7 @@
 //! - [`commands`]: dispatch, and one module per command.
 //! - [`up`]: runs and supervises a local controller and proxies.
 //! - `migrate`: assesses a migration from ingress-nginx.
+//! - `repository`: reads the files of a Git repository, for `lint` and `migrate`.
 //! - [`explain`]: predicts how a proxy handles a request.
 //! - [`client`]: queries the controller's status API.
 //! - [`output`]: terminal output.
@@ -18,6 +19,7 @@ pub mod exit_code;
 pub mod explain;
 mod migrate;
 pub mod output;
+mod repository;
 pub mod state;
 pub mod up;
 

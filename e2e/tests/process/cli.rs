@@ -54,7 +54,7 @@ fn unserved_objects_are_reported_and_never_live() -> Result<()> {
     let not_ours = [r#"its class "ngnix" does not exist; this controller's classes: nginx"#];
     operator.run("wait Ingress/shop/alien", 1, &not_ours)?;
     operator.run("why Ingress/shop/alien", 1, &not_ours)?;
-    let typo = "warning: shop/alien.yaml: Ingress/shop/alien: IngressClass";
+    let typo = "shop/alien.yaml: Ingress/shop/alien: IngressClass";
     operator.run(&format!("lint {} --echo", shop.manifests().display()), 1, &[typo])?;
     let denied = "annotations: {nginx.ingress.kubernetes.io/whitelist-source-range: 10.0.0.0/33}, name: denied";
     shop.write("shop/denied.yaml", &ingress("shop", "denied", "b.test", "web", 80).replace("name: denied", denied))?;

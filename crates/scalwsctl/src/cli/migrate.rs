@@ -11,9 +11,9 @@ use super::{Format, reference};
 #[derive(Debug, Default, Args)]
 #[command(group = ArgGroup::new("source").required(true))]
 pub struct MigrateArguments {
-    /// Manifest directory or file, or - for standard input. Services and Secrets are optional.
-    #[arg(value_name = "DIR", group = "source")]
-    pub manifests: Option<PathBuf>,
+    /// Files and directories, or - for standard input. Services and Secrets are optional.
+    #[arg(value_name = "PATH", group = "source")]
+    pub manifests: Vec<PathBuf>,
     /// Read from a cluster. Requires neither a ScalWS installation nor access to Secrets.
     #[arg(long, group = "source")]
     pub cluster: bool,
@@ -59,7 +59,7 @@ pub struct MigrateArguments {
     /// Also fail if an Ingress or a setting differs.
     #[arg(long)]
     pub strict: bool,
-    /// Output format; `wide` does not truncate lists.
+    /// Output format; `wide` shows every remark on every Ingress, and the options of each decision.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,
 }

@@ -189,10 +189,20 @@ Examples:
 
 Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed to write FILE.")]
     Dump(DumpArguments),
-    /// Report objects in DIR that would be refused or partially served.
+    /// Report objects that would be refused, partially served, or served without their access control.
     #[command(
-        after_help = "Examples:\n  scalwsctl lint manifests/\n  scalwsctl lint examples/shop --echo --strict -o \
-             json\n\nExit codes: 0 nothing would be refused, 1 an object would be refused or has an invalid field, a file is invalid or unreadable, or --strict failed."
+        after_help = "Templates, patches and objects with variables are not checked. The report has the commands that render them.
+
+Examples:
+  scalwsctl lint manifests/
+  scalwsctl lint ingress.yaml policies/ -o wide
+  kustomize build overlays/production | scalwsctl lint - --strict
+  helm template shop charts/shop | scalwsctl lint - --ingress-class nginx
+  scalwsctl lint . --gateway-class envoy
+  scalwsctl lint examples/shop --echo --strict -o json
+
+Exit codes: 0 no errors, 1 an object would be refused or can only return errors, a policy of another gateway would be
+lost, a manifest is invalid or unreadable, or --strict failed."
     )]
     Lint(LintArguments),
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.
@@ -204,12 +214,13 @@ Secrets are never printed, and of snippets at most an invalid value. See docs/gu
 Examples:
   scalwsctl migrate examples/ingress-nginx
   helm template shop charts/shop | scalwsctl migrate -
+  kustomize build overlays/production | scalwsctl migrate - ingress-nginx/ -o wide
   scalwsctl migrate --cluster --write out
   scalwsctl migrate --cluster --values values.yaml -n shop
   scalwsctl migrate manifests/ -o json | jq '.objects[] | select(.result == \"refused\")'
 
 Exit codes: 0 nothing is refused, 1 an Ingress or setting is refused or needs a decision (with --strict: or differs),
-2 several installations match, 4 some input was unreadable or an unrendered Helm release, or no Ingress was found."
+2 several installations match, 4 some input was unreadable or must be rendered first, or no Ingress was found."
     )]
     Migrate(MigrateCommand),
     /// Approve a mass deletion that the controller paused, or the deletion of a class or CRD.
@@ -298,9 +309,9 @@ pub enum LogFormat {
 /// Arguments of `scalwsctl lint`.
 #[derive(Debug, Args)]
 pub struct LintArguments {
-    /// Manifest directory.
-    #[arg(value_name = "DIR")]
-    pub manifests: PathBuf,
+    /// Files and directories, or - for standard input.
+    #[arg(value_name = "PATH", required = true)]
+    pub manifests: Vec<PathBuf>,
     /// Allow loopback endpoints, as `up --echo` does.
     #[arg(long)]
     pub echo: bool,
@@ -310,13 +321,16 @@ pub struct LintArguments {
     /// Assume that the controller orders certificates with ACME and has none yet.
     #[arg(long)]
     pub acme: bool,
-    /// Check Ingresses of this class too, unless the directory defines it. The chart names its class after the release.
+    /// Check Ingresses of this class too, even if it is another controller's. The chart names its class after the release.
     #[arg(long, value_name = "NAME", default_value = "scalws")]
     pub ingress_class: Vec<String>,
-    /// Also fail on warnings: an unknown field, kind, class or annotation prefix, or a degraded object.
+    /// Check Gateways of this class and their routes too, even if it is another controller's.
+    #[arg(long, value_name = "NAME")]
+    pub gateway_class: Vec<String>,
+    /// Also fail on warnings, if an Ingress, route or policy was not checked, or if nothing was.
     #[arg(long)]
     pub strict: bool,
-    /// Output format.
+    /// Output format; `wide` lists every finding and object.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub output: Format,
 }

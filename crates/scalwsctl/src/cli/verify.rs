@@ -96,7 +96,7 @@ impl VerifyArguments {
     /// Returns the arguments with which `migrate` reads the same objects.
     pub fn source(&self) -> MigrateArguments {
         MigrateArguments {
-            manifests: self.manifests.clone(),
+            manifests: Vec::from_iter(self.manifests.clone()),
             cluster: self.cluster,
             kubeconfig: self.kubeconfig.clone(),
             context: self.context.clone(),

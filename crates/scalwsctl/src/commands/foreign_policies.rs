@@ -13,13 +13,14 @@ use translate::ObjectKind;
 use translate::objects::ProxySettings;
 
 use crate::client::cluster::{list, text};
+use crate::repository::group_of;
 
 /// With the value `true`, nothing is reported for the annotated object. The prefix is not `scalws.io`, because the
 /// controller rejects an Ingress with an unknown annotation of that prefix.
 const ACKNOWLEDGED: &str = "lint.scalws.io/ignore-foreign-policy";
 /// What to do about a finding.
-pub(super) const FIX: &str = "replace it with a RoutePolicy and remove it, or annotate the object with \
-                              lint.scalws.io/ignore-foreign-policy: \"true\"";
+pub(super) const FIX: &str = "replace it with a RoutePolicy (docs/guides/migrate-policies.md) and remove it, or \
+                              annotate the object with lint.scalws.io/ignore-foreign-policy: \"true\"";
 
 /// The fields of `spec` that hold one target or a list of them.
 const TARGET_FIELDS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
@@ -67,7 +68,7 @@ impl<'a> Served<'a> {
 
     /// Describes what `object` configures for the served objects without effect.
     pub(super) fn find(&self, object: &Value) -> Vec<String> {
-        if object["metadata"]["annotations"][ACKNOWLEDGED] == "true" {
+        if is_acknowledged(object) {
             return Vec::new();
         }
         match key_of(object) {
@@ -75,6 +76,23 @@ impl<'a> Served<'a> {
             Some(_) => Vec::new(),
             None => Vec::from_iter(self.describe_targets(object)),
         }
+    }
+
+    /// Describes the routes, Gateways and Ingresses that a foreign policy targets, and that are none of these objects.
+    pub(super) fn unknown_targets(&self, policy: &Value) -> Vec<String> {
+        if is_acknowledged(policy) || key_of(policy).is_some() {
+            return Vec::new();
+        }
+        let home = policy["metadata"]["namespace"].as_str();
+        let mut unknown = Vec::new();
+        for target in targets(policy) {
+            let Some(kind) = target_kind(target) else { continue };
+            let is_known = self.objects.iter().any(|(key, manifest)| selects(target, home, *key, manifest));
+            if !is_known && (kind.is_route() || kind.is_parent() || kind == ObjectKind::Ingress) {
+                unknown.push(format!("{kind} {}", sanitize(target["name"].as_str().unwrap_or("by label"), 253)));
+            }
+        }
+        unknown
     }
 
     fn foreign_annotations(&self, kind: ObjectKind, object: &Value) -> Vec<String> {
@@ -120,6 +138,18 @@ impl<'a> Served<'a> {
     }
 }
 
+fn is_acknowledged(object: &Value) -> bool {
+    object["metadata"]["annotations"][ACKNOWLEDGED] == "true"
+}
+
+/// Returns the kind that a reference or selector names, if we implement it.
+fn target_kind(target: &Value) -> Option<ObjectKind> {
+    match text(&target["group"]) {
+        "" | "core" => ObjectKind::parse(text(&target["kind"])),
+        group => implemented_kind(group, text(&target["kind"])),
+    }
+}
+
 /// Returns whether a policy for this kind can affect the requests that we serve.
 pub(super) fn is_target(kind: ObjectKind) -> bool {
     kind.is_route()
@@ -151,10 +181,6 @@ fn key_of(object: &Value) -> Option<(ObjectKind, &str, &str)> {
     Some((kind, if kind.is_namespaced() { namespace } else { "" }, text(&object["metadata"]["name"])))
 }
 
-pub(super) fn group_of(api_version: &str) -> &str {
-    api_version.rsplit_once('/').map_or("", |(group, _)| group)
-}
-
 fn targets(policy: &Value) -> Vec<&Value> {
     let fields = TARGET_FIELDS.iter().map(|field| &policy["spec"][field]);
     fields.flat_map(|field| if field.is_object() { std::slice::from_ref(field) } else { list(field) }).collect()
@@ -164,13 +190,10 @@ fn targets(policy: &Value) -> Vec<&Value> {
 /// namespace selectors are assumed to allow it.
 fn selects(target: &Value, home: Option<&str>, key: (ObjectKind, &str, &str), manifest: &Value) -> bool {
     let (kind, namespace, name) = key;
-    let group = text(&target["group"]);
-    let is_kind = text(&target["kind"]) == kind
-        && (matches!(group, "" | "core") || implemented_kind(group, kind.as_str()).is_some());
     let is_in_scope = !kind.is_namespaced()
         || !matches!(text(&target["namespaces"]["from"]), "" | "Same")
         || target["namespace"].as_str().filter(|it| !it.is_empty()).or(home).is_none_or(|it| it == namespace);
-    is_kind
+    target_kind(target) == Some(kind)
         && is_in_scope
         && target["name"].as_str().is_none_or(|it| it == name)
         && has_labels(target, |key| manifest["metadata"]["labels"][key].as_str())

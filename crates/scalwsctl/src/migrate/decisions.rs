@@ -7,7 +7,6 @@ use translate::{NamespacedName, ObjectId, ObjectKind, ServiceHost, is_private_na
 
 use super::answers;
 use super::backend_tls::BACKEND_TLS;
-use super::helm::quoted;
 use super::ingress::NginxIngress;
 use super::inventory::Inventory;
 use super::keys::parse_bool;
@@ -15,6 +14,7 @@ use super::nginx::Nginx;
 use super::plan::Plan;
 use super::report::{Compatibility, Decision, DecisionOption, Report};
 use crate::output::sanitize;
+use crate::repository::helm::quoted;
 
 const IN_VALUES: &str = "merge this into values.yaml";
 const AGAIN: &str = "run migrate again with";

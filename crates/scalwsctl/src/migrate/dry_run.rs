@@ -101,6 +101,9 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
     });
     let missing = nginx.config_map.iter().filter(|name| inventory.data(name).is_none());
     let missing = missing.map(|name| format!("ConfigMap {name} is missing or forbidden, so its settings are unknown"));
+    let variables = nginx.settings_with_variables(inventory).into_iter();
+    let variables =
+        variables.map(|name| format!("{name} has a variable; substitute it, as with: flux envsubst --strict"));
     let mut report = Report {
         classes: nginx.classes.clone(),
         config_map: nginx.config_map.as_ref().map(ToString::to_string),
@@ -110,7 +113,10 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
         objects: reports.chain(invalid).collect(),
         left_out,
         unrendered,
-        unread: inventory.unread.iter().cloned().chain(missing).collect(),
+        unread: inventory.unread.iter().cloned().chain(missing).chain(variables).collect(),
+        unchecked: nginx.unchecked(inventory),
+        other_files: inventory.other_files,
+        other_gateways: inventory.other_gateways.clone(),
         decisions: plan.decisions.clone(),
         written: Vec::new(),
         summary: Summary::default(),
@@ -163,10 +169,7 @@ pub(super) fn cluster_state(
     }
     let mut assumed = BTreeSet::new();
     for (id, needs) in needs.into_iter().filter(|(id, _)| !inventory.absent.contains(id)) {
-        // Treat a SOPS-encrypted Secret as unavailable.
-        if let Some(Ok(object)) =
-            inventory.get(&id).filter(|object| object["sops"].is_null()).cloned().map(Object::from_value)
-        {
+        if let Some(Ok(object)) = inventory.get(&id).cloned().map(Object::from_value) {
             put(object);
         } else if let Ok(object) = Object::from_value(placeholder(&id, &needs)?) {
             put(object);

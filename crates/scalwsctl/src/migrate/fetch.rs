@@ -8,7 +8,7 @@ use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::inventory::Inventory;
 use super::nginx::{AmbiguousTarget, NAMES, Nginx};
-use super::{metric_users, placeholders, settings};
+use super::{metric_users, other_gateways, placeholders, settings};
 use crate::cli::{MigrateArguments, TargetArguments};
 use crate::client::ClientError;
 use crate::client::cluster::{Cluster, list, text};
@@ -46,6 +46,9 @@ async fn gather(arguments: &MigrateArguments) -> Result<Inventory> {
     fetch.list_if_allowed("/apis/discovery.k8s.io/v1/endpointslices?").await?;
     for kind in metric_users::KINDS {
         fetch.list_if_allowed(&format!("{}?", kind.path)).await?;
+    }
+    for path in other_gateways::PATHS {
+        fetch.list_if_allowed(&format!("{path}?")).await?;
     }
 
     let nginx = Nginx::find(&fetch.inventory, arguments)?;

@@ -1,18 +1,19 @@
 //! Stores the input objects as raw JSON, because the typed model omits Deployments and most ConfigMap data.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read as _;
-use std::path::Path;
+use std::path::PathBuf;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use manifests::display_path;
 use serde_json::Value;
 use translate::objects::WorkloadKind;
 use translate::{NamespacedName, ObjectId, ObjectKind};
 
-use super::helm::{self, Release};
 use super::metric_users::MetricUser;
+use super::{nginx_chart, other_gateways};
 use crate::client::cluster::text;
+use crate::repository::helm::Release;
+use crate::repository::{Cause, Repository, Unchecked, namespace_of};
 
 const KINDS: [ObjectKind; 8] = [
     ObjectKind::Ingress,
@@ -33,6 +34,12 @@ pub(super) struct Inventory {
     pub(super) absent: BTreeSet<ObjectId>,
     /// Errors for unreadable input.
     pub(super) unread: Vec<String>,
+    /// The sources that must be rendered first, and may have an object that `migrate` reads.
+    pub(super) unchecked: Vec<Unchecked>,
+    /// The number of files without a manifest.
+    pub(super) other_files: usize,
+    /// The number of routes and policies of each kind that ingress-nginx does not serve.
+    pub(super) other_gateways: BTreeMap<String, usize>,
     /// Helm releases whose output is not in the input, except those of ingress-nginx.
     pub(super) releases: Vec<Release>,
     /// The objects that query the metrics of ingress-nginx.
@@ -40,69 +47,65 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    /// Reads a directory, a file, or standard input if `path` is `-`.
-    pub(super) fn read(path: &Path) -> Result<Inventory> {
-        if path == Path::new("-") {
-            let mut bytes = Vec::new();
-            std::io::stdin().read_to_end(&mut bytes).context("failed to read standard input")?;
-            return Ok(Inventory::from_bytes("/dev/stdin", &bytes));
-        }
-        if path.is_dir() || !path.exists() {
-            return Inventory::from_directory(path);
-        }
-        let bytes = std::fs::read(path).with_context(|| format!("failed to read {}", path.display()))?;
-        Ok(Inventory::from_bytes(&display_path(path), &bytes))
+    /// Reads files and directories, and standard input for `-`.
+    pub(super) fn read(paths: &[PathBuf]) -> Result<Inventory> {
+        Ok(Inventory::of(Repository::read(paths)?))
     }
 
-    pub(super) fn from_directory(root: &Path) -> Result<Inventory> {
-        let values = manifests::read_values(root)
-            .with_context(|| format!("failed to read the manifest directory {}", root.display()))?;
-        Ok(Inventory::from_documents(values.into_iter().map(|(path, value)| (display_path(&root.join(&*path)), value))))
-    }
-
-    pub(super) fn from_bytes(file: &str, bytes: &[u8]) -> Inventory {
-        let values = manifests::values(bytes).into_iter();
-        Inventory::from_documents(values.map(|value| (file.to_owned(), value.map_err(|error| error.to_string()))))
-    }
-
-    /// Takes each document with the path of its file.
-    fn from_documents(input: impl Iterator<Item = (String, Result<Value, String>)>) -> Inventory {
+    pub(super) fn of(repository: Repository) -> Inventory {
         let mut inventory = Inventory::default();
-        let mut documents = Vec::new();
-        for (file, value) in input {
-            match value {
-                Ok(document) => documents.push((file, document)),
-                Err(error) => inventory.unread.push(format!("{file}: {error}")),
+        for (place, error) in repository.errors {
+            inventory.unread.push(format!("{}: {error}", display_path(&place.file)));
+        }
+        for source in repository.unchecked {
+            inventory.count_other_gateway(&source.value);
+            // A missing Secret is assumed to be valid anyway.
+            let is_read = |kind: &str| KINDS.iter().any(|it| it.as_str() == kind) && kind != "Secret";
+            if source.may_have(|kind| is_read(kind) || matches!(kind, "Deployment" | "DaemonSet")) {
+                inventory.unchecked.push(source);
             }
         }
-        let outputs = documents.iter().map(|(_, object)| object);
-        let outputs = outputs.filter(|it| matches!(text(&it["kind"]), "Ingress" | "Deployment" | "DaemonSet"));
-        let rendered: BTreeSet<_> =
-            outputs.filter_map(|it| it["metadata"]["labels"]["app.kubernetes.io/instance"].as_str()).collect();
-        let mut from_charts = Vec::new();
-        for (file, document) in &documents {
-            let releases = helm::releases(file, document, &documents).into_iter();
-            for release in releases.filter(|release| !rendered.contains(release.name.as_str())) {
-                if !release.is_ingress_nginx() {
-                    inventory.releases.push(release);
-                    continue;
-                }
-                from_charts.extend(release.ingress_nginx_objects().into_iter().map(|object| (file.clone(), object)));
-                if release.has_other_values {
-                    inventory.unread.push(format!(
-                        "{} has values in other files or objects, which were not read; add them to: {}",
-                        release.reference,
-                        release.unrendered(0).command
-                    ));
-                }
+
+        let manifests = repository.manifests.into_iter();
+        let mut objects = Vec::from_iter(manifests.map(|it| (display_path(&it.place.file), it.value)));
+        for release in repository.releases {
+            if !release.is_ingress_nginx() {
+                inventory.releases.push(release);
+                continue;
+            }
+            objects.extend(nginx_chart::objects(&release).into_iter().map(|it| (release.reference.clone(), it)));
+            if release.has_other_values {
+                inventory.unread.push(format!(
+                    "{} has values in other files or objects, which were not read; add them to: {}",
+                    release.reference,
+                    release.command()
+                ));
             }
         }
-        for (file, object) in documents.into_iter().chain(from_charts) {
+        for (source, object) in objects {
             if let Err(error) = inventory.add_once(object) {
-                inventory.unread.push(format!("{file}: {error}"));
+                inventory.unread.push(format!("{source}: {error}"));
             }
         }
+        // The settings of ingress-nginx are often a patch for the empty ConfigMap of its published manifest.
+        let maps = inventory
+            .unchecked
+            .iter()
+            .filter(|source| source.value["kind"] == "ConfigMap" && source.cause != Cause::Encrypted);
+        for map in maps {
+            inventory
+                .objects
+                .entry(ObjectId::new(ObjectKind::ConfigMap, key(&map.value)))
+                .or_insert_with(|| map.value.clone());
+        }
+        inventory.other_files = repository.other_files;
         inventory
+    }
+
+    fn count_other_gateway(&mut self, object: &Value) {
+        if let Some(kind) = other_gateways::kind_of(object) {
+            *self.other_gateways.entry(kind.to_owned()).or_default() += 1;
+        }
     }
 
     fn add_once(&mut self, object: Value) -> Result<(), String> {
@@ -127,6 +130,7 @@ impl Inventory {
         } else if let Some(id) = id(&object) {
             self.objects.insert(id, object);
         } else {
+            self.count_other_gateway(&object);
             self.metric_users.extend(MetricUser::of(&object));
         }
     }
@@ -176,8 +180,7 @@ fn workload_id(object: &Value) -> Option<(WorkloadKind, NamespacedName)> {
 }
 
 fn key(object: &Value) -> NamespacedName {
-    let namespace = Some(text(&object["metadata"]["namespace"])).filter(|name| !name.is_empty()).unwrap_or("default");
-    NamespacedName::new(namespace, text(&object["metadata"]["name"]))
+    NamespacedName::new(namespace_of(object), text(&object["metadata"]["name"]))
 }
 
 /// Parses `namespace/name`, or a name in `namespace`. The result needs no URL escaping.

@@ -16,12 +16,13 @@ mod dry_run;
 mod fetch;
 mod gateway;
 mod grants;
-mod helm;
 mod ingress;
 mod inventory;
 mod keys;
 mod metric_users;
 mod nginx;
+mod nginx_chart;
+mod other_gateways;
 mod placeholders;
 mod plan;
 mod render;
@@ -48,8 +49,9 @@ use crate::exit_code::{UNKNOWN, USAGE};
 use crate::output::{print_error, print_out, sanitize, show};
 use inventory::Inventory;
 use nginx::{AmbiguousTarget, Nginx};
+pub(crate) use placeholders::PASSWORD_HASH;
 use plan::{Plan, RELEASE_NAMESPACE};
-use report::{Compatibility, Report};
+use report::{Compatibility, Remark, Report};
 
 /// Runs the command and returns its exit code.
 pub(crate) fn run(arguments: &MigrateArguments) -> u8 {
@@ -62,10 +64,8 @@ pub(crate) fn run(arguments: &MigrateArguments) -> u8 {
 fn examine(arguments: &MigrateArguments) -> Result<u8> {
     arguments.write.as_deref().map(write::check_empty).transpose()?;
     let (overrides, acme) = arguments.values.as_deref().map(read_values_file).transpose()?.unzip();
-    let inventory = match &arguments.manifests {
-        Some(path) => Inventory::read(path)?,
-        None => fetch::inventory(arguments)?,
-    };
+    let inventory =
+        if arguments.cluster { fetch::inventory(arguments)? } else { Inventory::read(&arguments.manifests)? };
     let nginx = Nginx::find(&inventory, arguments)?;
     let mut plan = convert(&inventory, &nginx, arguments, overrides);
     if arguments.to == Some(TargetApi::Gateway) {
@@ -102,6 +102,10 @@ fn convert(inventory: &Inventory, nginx: &Nginx, arguments: &MigrateArguments, o
     service::convert(inventory, nginx, &mut plan);
     snippet::convert_config_map(inventory, nginx, &arguments.omit, &mut plan);
     snippet::convert_ingresses(inventory, nginx, &arguments.omit, &mut plan);
+    for name in nginx.settings_with_variables(inventory) {
+        plan.settings.retain(|remark| remark.about != name);
+        plan.settings.push(Remark::new(Compatibility::NotChecked, &name, "its value has a variable"));
+    }
     if arguments.write.is_none() {
         // The report is about the Ingresses as they are, so only the advice on their snippets remains.
         plan = Plan { ingresses: BTreeMap::new(), objects: Vec::new(), remarks: BTreeMap::new(), ..plan };

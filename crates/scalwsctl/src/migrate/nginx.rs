@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use translate::{DecodeError, NamespacedName, Object, ObjectKind};
 
-use super::helm::Unrendered;
 use super::ingress::NginxIngress;
 use super::inventory::{Inventory, named};
 use super::keys::parse_bool;
 use super::plan::Plan;
+use super::report::Unrendered;
 use crate::cli::{MigrateArguments, reference};
 use crate::client::cluster::{list, text};
+use crate::repository::variables::{Names, has_variable};
+use crate::repository::{Cause, Unchecked};
 
 /// The `app.kubernetes.io/name` labels of the upstream, RKE2 and Bitnami charts.
 pub(super) const NAMES: [&str; 3] = ["ingress-nginx", "rke2-ingress-nginx", "nginx-ingress-controller"];
@@ -130,10 +132,32 @@ impl Nginx {
                 *left_out.entry((**class).to_owned()).or_default() += 1;
             }
             if classes.len() > others.len() || release.has_other_values {
-                found.push(release.unrendered(classes.len() - others.len()));
+                found.push(Unrendered {
+                    reference: release.reference.clone(),
+                    ingresses: classes.len() - others.len(),
+                    has_other_values: release.has_other_values,
+                    command: release.command(),
+                });
             }
         }
         found
+    }
+
+    /// Returns the sources that must be rendered first, except the Ingresses that name another class.
+    pub(super) fn unchecked(&self, inventory: &Inventory) -> Vec<Unchecked> {
+        let is_another = |source: &Unchecked| {
+            let class = source.value["spec"]["ingressClassName"].as_str();
+            let is_other = class.is_some_and(|class| reference::name(class).is_ok() && !self.classes.contains(class));
+            is_other && source.cause != Cause::Patch
+        };
+        inventory.unchecked.iter().filter(|source| !is_another(source)).cloned().collect()
+    }
+
+    /// Returns the flags and ConfigMap keys whose value has a variable that a tool substitutes.
+    pub(super) fn settings_with_variables(&self, inventory: &Inventory) -> Vec<String> {
+        let keys = self.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
+        let settings = self.flags.iter().chain(&keys);
+        settings.filter(|(_, value)| has_variable(value, Names::NotLowercase)).map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns whether a boolean flag is set.

@@ -11,7 +11,7 @@ use super::ingress::NginxIngress;
 use super::inventory::named;
 
 /// A well-formed htpasswd hash.
-const HASH: &str = "{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
+pub(crate) const PASSWORD_HASH: &str = "{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
 /// What an Ingress requires from a referenced object.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,8 +64,8 @@ pub(super) fn placeholder(id: &ObjectId, needs: &BTreeSet<Need>) -> Result<Value
             Need::CaBundle => {
                 object["stringData"]["ca.crt"] = rcgen::generate_simple_self_signed([])?.cert.pem().into()
             }
-            Need::UserFile => object["stringData"]["auth"] = format!("user:{HASH}").into(),
-            Need::UserMap => object["stringData"]["user"] = HASH.into(),
+            Need::UserFile => object["stringData"]["auth"] = format!("user:{PASSWORD_HASH}").into(),
+            Need::UserMap => object["stringData"]["user"] = PASSWORD_HASH.into(),
             Need::Headers => {}
         }
     }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::helm::Unrendered;
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN};
+use crate::repository::Unchecked;
 
 /// How an Ingress or setting migrates, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -103,6 +103,18 @@ impl IngressReport {
     }
 }
 
+/// A release whose Ingresses were not examined.
+#[derive(Debug, Serialize)]
+pub(super) struct Unrendered {
+    #[serde(rename = "ref")]
+    pub(super) reference: String,
+    /// The number of Ingresses that the inline values enable.
+    pub(super) ingresses: usize,
+    pub(super) has_other_values: bool,
+    /// Renders the chart. Words in capitals are placeholders.
+    pub(super) command: String,
+}
+
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     pub(super) classes: BTreeSet<String>,
@@ -116,6 +128,12 @@ pub(super) struct Report {
     /// The number of Ingresses in each other class.
     pub(super) left_out: BTreeMap<String, usize>,
     pub(super) unread: Vec<String>,
+    /// Templates, patches and objects with variables.
+    pub(super) unchecked: Vec<Unchecked>,
+    /// The number of files without a manifest.
+    pub(super) other_files: usize,
+    /// The number of routes and policies of each kind that ingress-nginx does not serve.
+    pub(super) other_gateways: BTreeMap<String, usize>,
     /// Helm releases that have or may have Ingresses.
     pub(super) unrendered: Vec<Unrendered>,
     pub(super) decisions: Vec<Decision>,
@@ -162,7 +180,7 @@ impl Report {
         if is_undecided || self.settings.iter().any(|remark| fails(remark.result, strict)) {
             return FAILED;
         }
-        if self.unread.is_empty() { SUCCESS } else { UNKNOWN }
+        if self.unread.is_empty() && self.unchecked.is_empty() { SUCCESS } else { UNKNOWN }
     }
 }
 

@@ -10,7 +10,8 @@ use translate::ObjectKind;
 
 use crate::client::cluster::{Cluster, list, text};
 use crate::client::{ClientError, Controller, with_timeout};
-use crate::commands::foreign_policies::{Served, group_of, implemented_kind, is_policy, is_target, reference};
+use crate::commands::foreign_policies::{Served, implemented_kind, is_policy, is_target, reference};
+use crate::repository::group_of;
 
 /// The number of kinds that are listed at once.
 const CONCURRENCY: usize = 8;

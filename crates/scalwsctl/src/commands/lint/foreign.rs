@@ -1,35 +1,80 @@
-//! Warns of the foreign policies and annotations in a manifest directory.
+//! Finds the policies and annotations of other gateways that would be lost.
 
+use manifests::display_path;
 use serde_json::Value;
-use translate::Translation;
+use status::ObjectStatus;
+use translate::{BUILTIN_GATEWAY_CLASSES, Translation};
 
-use super::typos::Warning;
+use super::findings::{Finding, Level};
+use crate::client::cluster::text;
 use crate::commands::foreign_policies::{FIX, Served, reference};
+use crate::output::health::StatusExt as _;
+use crate::repository::{Cause, Manifest, Repository};
 
-/// `manifests` are the undecoded objects with their files.
-pub(super) fn find(manifests: &[(String, Value)], translation: &Translation) -> Vec<Warning> {
-    let mut references: Vec<_> = translation.drafts.keys().map(ToString::to_string).collect();
-    references.extend(translation.backends.keys().map(|backend| format!("Service/{}", backend.service)));
-    let served = Served::new(&references, manifests.iter().map(|(_, value)| value));
-    let mut warnings = Vec::new();
-    for (path, value) in manifests {
-        warnings.extend(served.find(value).into_iter().map(|message| Warning {
-            path: path.clone(),
-            object: reference(value),
-            reason: "ForeignPolicy",
-            message: format!("{message}; {FIX}"),
-        }));
+const REASON: &str = "ForeignPolicy";
+
+/// `objects` are the results of `translation`, and the objects of other controllers.
+pub(super) fn find(repository: &Repository, objects: &[ObjectStatus], translation: &Translation) -> Vec<Finding> {
+    let manifests = &repository.manifests;
+    let values = || manifests.iter().map(|manifest| &manifest.value);
+    // A route whose Gateway is unknown may be ours, unless all Gateways of the input are another controller's.
+    let has_only_other_gateways = has_only_other_gateways(repository, objects);
+
+    let mut known = Vec::new();
+    let mut ours = Vec::from_iter(translation.backends.keys().map(|backend| format!("Service/{}", backend.service)));
+    for object in objects {
+        let is_route = object.reference.split('/').next().is_some_and(|kind| kind.ends_with("Route"));
+        if object.is_not_ours() {
+            known.push(object.reference.clone());
+        } else if !(is_route && has_only_other_gateways) {
+            known.push(object.reference.clone());
+            ours.push(object.reference.clone());
+        }
     }
-    warnings
+    let served = Served::new(&ours, values());
+    let known = Served::new(&known, values());
+
+    let unknown_level = if has_only_other_gateways { Level::Warning } else { Level::Error };
+    let mut findings = Vec::new();
+    for Manifest { place, value } in manifests {
+        let finding = |level, message: String| {
+            Finding::new(level, REASON, &display_path(&place.file), &reference(value), format!("{message}; {FIX}"))
+        };
+        findings.extend(served.find(value).into_iter().map(|message| finding(Level::Error, message)));
+        findings.extend(describe_unknown(&known, value).map(|message| finding(unknown_level, message)));
+    }
+    findings
+}
+
+fn has_only_other_gateways(repository: &Repository, objects: &[ObjectStatus]) -> bool {
+    let checked = objects.iter().filter(|object| object.reference.starts_with("Gateway/"));
+    let mut are_theirs = Vec::from_iter(checked.map(ObjectStatus::is_not_ours));
+
+    for source in repository.unchecked.iter().filter(|source| source.kinds.iter().any(|kind| kind == "Gateway")) {
+        let class = text(&source.value["spec"]["gatewayClassName"]);
+        // Such a patch leaves the class as it is.
+        if source.cause == Cause::Patch && class.is_empty() {
+            continue;
+        }
+        let is_defined = objects.iter().any(|object| object.reference == format!("GatewayClass//{class}"));
+        let is_known = crate::cli::reference::name(class).is_ok();
+        are_theirs.push(is_known && !is_defined && !BUILTIN_GATEWAY_CLASSES.contains(&class));
+    }
+    !are_theirs.is_empty() && !are_theirs.contains(&false)
+}
+
+/// Describes the targets of a policy that were not checked, such as the routes of a chart.
+fn describe_unknown(known: &Served<'_>, policy: &Value) -> Option<String> {
+    let targets = known.unknown_targets(policy);
+    if targets.is_empty() {
+        return None;
+    }
+    Some(format!("{} was not checked, and ScalWS would serve it without this policy", targets.join(", ")))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use translate::{Change, ClusterState, Object, Settings, translate};
-
-    use super::*;
+    use crate::commands::lint::tests::examine_texts;
 
     /// `gate`, `more` and `web` are ours, `theirs` is another controller's, and the parent of `app` is elsewhere.
     const OBJECTS: &str = "
@@ -52,13 +97,8 @@ items:
 ";
 
     fn messages(text: &str) -> Vec<String> {
-        let values = manifests::values(text.as_bytes()).into_iter();
-        let manifests: Vec<_> = values.map(|value| (String::new(), value.unwrap())).collect();
-        let mut cluster = ClusterState::new(Settings::local(80, 443));
-        for object in manifests.iter().filter_map(|(_, value)| Object::from_value(value.clone()).ok()) {
-            cluster.apply(&Change::Put(Arc::new(object)));
-        }
-        find(&manifests, &translate(&cluster)).into_iter().map(|warning| warning.message).collect()
+        let findings = examine_texts(&[text]).findings.into_iter().filter(|finding| finding.reason == super::REASON);
+        findings.map(|finding| finding.message).filter(|message| message.starts_with("ScalWS")).collect()
     }
 
     /// Returns the objects that a policy is reported for.

@@ -6,8 +6,8 @@ use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::{Ingress, IngressClass};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_ignored::Path;
 use serde_json::Value;
 use translate::objects::{FleetTemplateSpec, GatewayObjectSpec, ProxyFleetSpec, ProxySettings};
@@ -15,25 +15,12 @@ use translate::{
     BUILTIN_GATEWAY_CLASSES, ClusterState, DecodeError, ForeignClass, NamespacedName, Object, ObjectKind, spelling,
 };
 
-/// Something in a manifest that the controller ignores.
-#[derive(Debug, Serialize)]
-pub(super) struct Warning {
-    /// The file, relative to the manifest directory.
-    pub(super) path: String,
-    /// `Kind/namespace/name`.
-    pub(super) object: String,
-    /// `UnknownField`, `UnknownKind`, `UnknownClass`, `UnknownPrefix` or `ForeignPolicy`.
-    pub(super) reason: &'static str,
-    pub(super) message: String,
-}
+use super::findings::{Finding, Level};
 
 /// Checks one object of the file `path`. Invalid objects are skipped, because they are already errors.
-pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Warning> {
-    let typo = |object: &dyn std::fmt::Display, reason, message| Warning {
-        path: path.to_owned(),
-        object: object.to_string(),
-        reason,
-        message,
+pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Finding> {
+    let typo = |object: &dyn std::fmt::Display, reason, message| {
+        Finding::new(Level::Warning, reason, path, &object.to_string(), message)
     };
     match Object::from_value(value.clone()) {
         Ok(object) => {
@@ -77,11 +64,11 @@ fn mistyped_prefixes(object: &Object) -> impl Iterator<Item = String> {
     })
 }
 
-/// Describes a class that the directory does not define. The object is not checked any further in that case.
+/// Describes a class that the input does not define. The object is not checked any further in that case.
 fn unknown_class(object: &Object, cluster: &ClusterState) -> Option<String> {
     let advice = |name: &str, known: Vec<&str>| match spelling::closest(name, known) {
         Some(meant) => format!("did you mean {meant}?"),
-        None => "add the class to the directory".to_owned(),
+        None => "add the class to the input, or pass it to --ingress-class or --gateway-class".to_owned(),
     };
     match object {
         Object::Ingress(ingress) => {
@@ -218,7 +205,7 @@ mod tests {
             messages("networking.k8s.io/v1", "Ingress", &format!("spec: {{rules: [{{host: a.test}}], {class}}}"))
         };
         assert_eq!(ingress("ingressClassName: ngnix"), [r#"IngressClass "ngnix" does not exist; did you mean nginx?"#]);
-        assert!(ingress("ingressClassName: traefik")[0].ends_with("add the class to the directory"));
+        assert!(ingress("ingressClassName: traefik")[0].contains("add the class to the input"));
         assert!(ingress("tls: []")[0].starts_with("spec.ingressClassName is not set"));
         let gateway = |class: &str| {
             let spec = format!("spec: {{gatewayClassName: {class}, listeners: []}}");

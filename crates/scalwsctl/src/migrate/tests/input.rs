@@ -9,6 +9,7 @@ use crate::migrate::report::Compatibility::{self, Differs, NeedsDecision, Same};
 use crate::migrate::report::Report;
 use crate::migrate::{Inventory, MigrateArguments, Nginx, render};
 use crate::output::Paint;
+use crate::repository::Repository;
 
 const FLUX: &str = "
 apiVersion: source.toolkit.fluxcd.io/v1
@@ -32,7 +33,11 @@ spec:
 ";
 
 fn assess(manifests: &str, values: Option<serde_json::Value>) -> Report {
-    let inventory = Inventory::from_bytes("all.yaml", manifests.as_bytes());
+    assess_files(&[("all.yaml", manifests)], values)
+}
+
+fn assess_files(files: &[(&str, &str)], values: Option<serde_json::Value>) -> Report {
+    let inventory = Inventory::of(Repository::from_texts(files));
     let arguments = MigrateArguments::default();
     let nginx = Nginx::find(&inventory, &arguments).unwrap();
     let values = values.map(|settings| json!({"fleet": {"settings": settings}}));
@@ -153,7 +158,7 @@ spec:
 #[test]
 fn a_single_file_is_read() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx/ingresses.yaml");
-    assert_ne!(Inventory::read(&file).unwrap().all(ObjectKind::Ingress).count(), 0);
+    assert_ne!(Inventory::read(&[file]).unwrap().all(ObjectKind::Ingress).count(), 0);
 }
 
 #[test]
@@ -225,4 +230,73 @@ fn a_wildcard_that_only_selects_the_certificate_is_not_a_difference() {
     let tls = |host: &str| outcome("", &format!("tls: [{{secretName: pair, hosts: [a.example.com, '{host}']}}]")).2;
     assert!(!tls("*.example.com").contains("tls-host-without-rule"));
     assert!(tls("b.example.com").contains("tls-host-without-rule"));
+}
+
+#[test]
+fn an_ingress_with_a_variable_is_not_checked_and_the_result_is_unknown() {
+    for host in ["'a.${DOMAIN}'", "'a.${DOMAIN:=example.com}'"] {
+        let other =
+            ingress("", "").replace("a.example.com", host).replace("name: web, namespace", "name: b, namespace");
+        let report = assess(&format!("{}{other}", ingress("", "")), None);
+        assert_eq!((report.summary.refused, report.unchecked.len(), report.exit_code(false)), (0, 1, 4));
+        assert!(text(&report).contains("flux envsubst --strict < all.yaml"));
+        let of_traefik = other.replace("ingressClassName: nginx", "ingressClassName: traefik");
+        assert_eq!(assess(&format!("{}{of_traefik}", ingress("", "")), None).exit_code(false), 0);
+    }
+}
+
+#[test]
+fn a_setting_with_a_variable_is_not_checked_and_the_result_is_unknown() {
+    let settings = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ingress-nginx-controller}\n\
+        data: {whitelist-source-range: '${OFFICE}'}\n";
+    let report = assess(&format!("{settings}{}", ingress("", "")), None);
+    assert_eq!((report.summary.settings_refused, report.exit_code(false)), (0, 4), "{}", text(&report));
+}
+
+#[test]
+fn values_of_ingress_nginx_that_were_not_read_are_named_wherever_they_are() {
+    let values = "{controller: {config: {whitelist-source-range: 10.0.0.0/8}}}";
+    let object = |kind: &str, rest: &str| format!("apiVersion: {kind}\nmetadata: {{name: edge}}\n{rest}");
+    for content in [
+        values.to_owned(),
+        format!("ingress-nginx: {values}"),
+        format!("alias: {values}"),
+        object("helm.cattle.io/v1\nkind: HelmChartConfig", &format!("spec: {{valuesContent: '{values}'}}")),
+        object("v1\nkind: ConfigMap", &format!("data: {{values.yaml: '{values}'}}")),
+        object("helm.toolkit.fluxcd.io/v2\nkind: HelmRelease", &format!("spec: {{values: {{edge: {values}}}}}")),
+    ] {
+        let chart = ("ingress-nginx/Chart.yaml", "apiVersion: v2");
+        let report =
+            assess_files(&[("a.yaml", &ingress("", "")), chart, ("ingress-nginx/values.yaml", &content)], None);
+        assert_eq!((report.exit_code(false), report.settings_exit_code(false)), (4, 4), "{content}");
+        assert!(text(&report).contains("ingress-nginx/values.yaml has settings of ingress-nginx"), "{content}");
+    }
+}
+
+#[test]
+fn the_rules_of_a_tunnel_are_not_ingresses() {
+    let tunnel = "ingress: [{hostname: a.example.com, service: 'http://web'}, {service: 'http_status:404'}]";
+    let report = assess_files(&[("a.yaml", &ingress("", "")), ("tunnel.yaml", tunnel)], None);
+    assert_eq!((report.other_files, report.exit_code(true)), (1, 0));
+}
+
+#[test]
+fn routes_and_the_objects_of_other_gateways_are_counted() {
+    let objects = "{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, spec: {hostnames: ['${HOST}']}}\n---\n\
+        {apiVersion: traefik.io/v1alpha1, kind: Middleware}\n---\n{apiVersion: traefik.io/v1alpha1, kind: IngressRoute}";
+    let shown = text(&assess(objects, None));
+    assert!(
+        shown.contains("1 HTTPRoute, 1 IngressRoute, 1 Middleware") && shown.contains("migrate-policies.md"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn settings_in_a_patch_are_read_but_the_result_is_unknown() {
+    let patch =
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ingress-nginx-controller}\ndata: {proxy-body-size: 2m}";
+    let kustomization = ("kustomization.yaml", "patches: [{path: patch.yaml}]");
+    let report = assess_files(&[("a.yaml", &ingress("", "")), kustomization, ("patch.yaml", patch)], None);
+    assert_eq!(report.values["fleet"]["settings"]["ingress"]["defaults"]["proxyBodySizeBytes"], 2 << 20);
+    assert_eq!(report.exit_code(false), 4);
 }

@@ -129,7 +129,7 @@ fn every_warning_refusal_and_difference_of_the_table_appears() {
             }
             Treatment::Snippet | Treatment::Refused => (Some(Refused), entry.meaning),
         };
-        let shown = Vec::from_iter(text(&report, false).split_whitespace()).join(" ");
+        let shown = Vec::from_iter(text(&report, true).split_whitespace()).join(" ");
         assert!(
             shown.contains(words) && reported(&report, entry.name).is_some(),
             "{} is not reported: {shown}",
@@ -439,7 +439,7 @@ fn a_large_report_is_short_but_lists_every_refused_ingress() {
 #[test]
 fn the_guide_matches_the_example_output() {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/ingress-nginx");
-    let shown = text(&assess(&Inventory::from_directory(&directory).unwrap(), None), false);
+    let shown = text(&assess(&Inventory::read(&[directory]).unwrap(), None), false);
     let quoted = GUIDE.split("```").find(|block| block.starts_with("text\n")).unwrap();
     assert!(quoted.lines().count() > 5 && quoted.lines().skip(1).all(|line| shown.contains(line)), "{shown}");
 }

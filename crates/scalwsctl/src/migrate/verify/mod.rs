@@ -65,15 +65,13 @@ fn verify(arguments: &VerifyArguments) -> Result<Report> {
 /// Returns the requests to send, and adds problems with the input to `report`.
 fn requests(arguments: &VerifyArguments, report: &mut Report) -> Result<Vec<Request>> {
     let source = arguments.source();
-    let inventory = match &source.manifests {
-        Some(path) => Inventory::read(path)?,
-        None if source.cluster => fetch::inventory(&source)?,
-        None => Inventory::default(),
-    };
+    let inventory = if source.cluster { fetch::inventory(&source)? } else { Inventory::read(&source.manifests)? };
     let nginx = Nginx::find(&inventory, &source)?;
     let ingresses = nginx.ingresses(&inventory);
     report.problems.extend(inventory.unread.iter().cloned());
     report.problems.extend(ingresses.invalid.iter().map(|(name, why)| format!("Ingress/{name}: {why}")));
+    let unchecked = nginx.unchecked(&inventory).into_iter();
+    report.problems.extend(unchecked.map(|it| format!("{} is not rendered; run: {}", it.file, it.command)));
     let unrendered = nginx.unrendered(&inventory, &mut Default::default());
     report.problems.extend(unrendered.iter().map(|it| format!("a Helm release is not rendered; run: {}", it.command)));
 

@@ -1,0 +1,152 @@
+//! Decides how severe each problem is, and so whether it fails the command.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use status::{ConditionStatus, FileStatus, ListenerStatus, ObjectStatus};
+use translate::{ObjectKind, reasons};
+
+use crate::output::health::{Health, StatusExt as _};
+use crate::repository::{Repository, object_id};
+
+/// The reasons for which an object, or one of its rules, can only return errors.
+const ERRORS: [&str; 8] = [
+    reasons::REJECTED,
+    reasons::SETTING_INVALID,
+    reasons::RULE_INVALID,
+    reasons::REFERENCE_INVALID,
+    reasons::NO_BACKEND,
+    reasons::PORT_NOT_FOUND,
+    reasons::RESOURCE_BACKEND,
+    reasons::EXTERNAL_NAME_REFUSED,
+];
+
+/// The severity of a finding, most severe first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Level {
+    /// Fails the command.
+    Error,
+    /// Fails it with `--strict`.
+    Warning,
+    /// An Ingress, route or policy could not be checked. Fails it with `--strict`.
+    NotChecked,
+    /// An object of another kind could not be checked.
+    Skipped,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Finding {
+    pub(super) level: Level,
+    pub(super) reason: String,
+    /// The file, or empty.
+    pub(super) path: String,
+    /// `Kind/namespace/name`, or empty.
+    pub(super) object: String,
+    pub(super) message: String,
+}
+
+impl Finding {
+    pub(super) fn new(level: Level, reason: &str, path: &str, object: &str, message: String) -> Finding {
+        Finding { level, reason: reason.to_owned(), path: path.to_owned(), object: object.to_owned(), message }
+    }
+}
+
+/// Returns the errors of a file.
+pub(super) fn of_file(file: &FileStatus) -> impl Iterator<Item = Finding> {
+    file.findings.iter().map(|finding| {
+        let place = match finding.document {
+            0 => file.path.clone(),
+            document => format!("{}, document {document} at line {}", file.path, finding.line),
+        };
+        // Most messages begin with the object.
+        let object = finding.object.as_deref().filter(|object| !finding.message.starts_with(object));
+        Finding::new(Level::Error, &finding.reason, &place, object.unwrap_or_default(), finding.message.clone())
+    })
+}
+
+/// Returns a finding for each source and Helm release that must be rendered first.
+pub(super) fn of_unchecked(repository: &Repository) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for source in &repository.unchecked {
+        let level = if source.may_have(affects_routing) { Level::NotChecked } else { Level::Skipped };
+        let object = if source.value.is_null() { String::new() } else { object_id(&source.value) };
+        let (reason, description) = source.cause.describe();
+        let message = format!("{description}; check the output of: {}", source.command);
+        findings.push(Finding::new(level, reason, &source.file, &object, message));
+    }
+    for release in &repository.releases {
+        if release.has_routes() || release.has_other_values || release.is_ingress_nginx() {
+            let message = format!("may have Ingresses or routes; check the output of: {}", release.command());
+            findings.push(Finding::new(Level::NotChecked, "HelmRelease", "", &release.reference, message));
+        }
+    }
+    findings
+}
+
+/// Returns whether a kind, ours or another gateway's, decides how requests are served.
+fn affects_routing(kind: &str) -> bool {
+    let is_policy = kind.ends_with("Policy") && !kind.ends_with("NetworkPolicy") && kind != "ImagePolicy";
+    let is_ours = ObjectKind::parse(kind).is_some_and(|kind| kind.is_route() || kind.is_parent());
+    is_policy || is_ours || matches!(kind, "Ingress" | "Middleware" | "ProxyFleet" | "ProxyFleetTemplate")
+}
+
+/// What is known about the objects that translation did not find.
+pub(super) struct Absent {
+    /// The objects that are in the input, but not checked.
+    pub(super) unchecked: BTreeSet<String>,
+    /// The namespaces with a Gateway that we serve.
+    pub(super) gateway_namespaces: BTreeSet<String>,
+}
+
+impl Absent {
+    /// Rates a message that says `Kind namespace/name does not exist`. Returns `None` for any other message, and for an
+    /// object that the input must have.
+    fn level(&self, message: &str) -> Option<Level> {
+        let mut words = message.split_once(" does not exist")?.0.rsplit(' ');
+        let name = words.next()?;
+        let kind = words.next()?;
+        let (namespace, _) = name.split_once('/')?;
+        match kind {
+            // These often come from a chart, or are kept outside of Git.
+            "Service" | "Secret" => Some(Level::Warning),
+            _ if self.unchecked.contains(&format!("{kind}/{name}")) => Some(Level::NotChecked),
+            // Next to a Gateway of ours, the name is probably a typo.
+            "Gateway" | "ListenerSet" if !self.gateway_namespaces.contains(namespace) => Some(Level::NotChecked),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the problems of an object that is defined in the file `path`.
+pub(super) fn of_object(object: &ObjectStatus, path: &str, absent: &Absent) -> Vec<Finding> {
+    if object.health() > Health::Degraded {
+        return Vec::new();
+    }
+    let is_refused = object.health() == Health::Refused && !lacks_only_certificates(object);
+    let problems = object.reasons();
+    // If no reason below explains why the object fails, each of them may.
+    let is_explained = problems.iter().any(|(reason, _)| ERRORS.contains(&reason.as_str()));
+    let must_fail = is_refused && !is_explained || has_invalid_listener(object);
+
+    let rate = |(reason, message): (String, String)| {
+        let own_level = if must_fail || ERRORS.contains(&reason.as_str()) { Level::Error } else { Level::Warning };
+        let level = absent.level(&message).unwrap_or(own_level);
+        let reason = if level == Level::NotChecked { "ReferenceNotChecked" } else { &reason };
+        Finding::new(level, reason, path, &object.reference, message)
+    };
+    problems.into_iter().map(rate).collect()
+}
+
+/// Returns whether a Gateway or ListenerSet is refused only for its certificates, which may not have been issued yet.
+fn lacks_only_certificates(object: &ObjectStatus) -> bool {
+    let has = |all: &[ConditionStatus], reason: &str| all.iter().any(|it| it.reason == reason);
+    let lacks = |it: &ListenerStatus| has(&it.conditions, "Accepted") && has(&it.conditions, "InvalidCertificateRef");
+    has(&object.conditions, "ListenersNotValid") && !object.listeners.is_empty() && object.listeners.values().all(lacks)
+}
+
+/// Returns whether a listener is wrong, whatever Secrets exist.
+fn has_invalid_listener(object: &ObjectStatus) -> bool {
+    let mut conditions = object.listeners.values().flat_map(|listener| &listener.conditions);
+    conditions.any(|it| matches!(&*it.reason, "UnsupportedValue" | "UnsupportedProtocol" | "RefNotPermitted"))
+}

@@ -1,0 +1,361 @@
+//! Reads the input of `lint` and `migrate`, which is often a whole Git repository.
+//!
+//! Unlike a manifest directory, a repository also has files that are not manifests, and sources that Helm, Kustomize or
+//! Flux turn into manifests. Nothing is rendered here: such a source is [`Unchecked`], and has the command for that.
+//!
+//! - `layout`: finds the charts, kustomizations and patches.
+//! - `helm`: finds Helm releases and their values.
+//! - `variables`: finds values that a tool substitutes.
+
+pub(crate) mod helm;
+mod layout;
+pub(crate) mod variables;
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use manifests::{FileBytes, ManifestError, RawDocument, display_path};
+use serde::Serialize;
+use serde_json::Value;
+use translate::{DecodeError, Object, ObjectKind};
+
+use crate::client::cluster::{list, text};
+use helm::{Release, quoted};
+use layout::Layout;
+
+/// The guide for the policies of other gateways.
+pub(crate) const POLICY_GUIDE: &str = "docs/guides/migrate-policies.md";
+
+/// The documents of the input, sorted by what can be done with them.
+#[derive(Default)]
+pub(crate) struct Repository {
+    pub(crate) files: usize,
+    /// The number of files without a manifest, such as values files and playbooks.
+    pub(crate) other_files: usize,
+    /// The objects that can be checked as they are.
+    pub(crate) manifests: Vec<Manifest>,
+    pub(crate) unchecked: Vec<Unchecked>,
+    /// The Helm releases whose output is not in the input.
+    pub(crate) releases: Vec<Release>,
+    /// Unreadable files and unparsable manifests.
+    pub(crate) errors: Vec<(Place, String)>,
+}
+
+/// The position of a document.
+#[derive(Clone, Debug)]
+pub(crate) struct Place {
+    pub(crate) file: PathBuf,
+    /// The 1-based document number, or 0 for the whole file.
+    pub(crate) document: usize,
+    pub(crate) line: usize,
+}
+
+#[derive(Clone)]
+pub(crate) struct Manifest {
+    pub(crate) place: Place,
+    pub(crate) value: Value,
+}
+
+/// A source that must be rendered before it can be checked.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Unchecked {
+    pub(crate) file: String,
+    /// The kinds that it defines or changes. Empty if they are unknown.
+    pub(crate) kinds: Vec<String>,
+    pub(crate) cause: Cause,
+    /// Prints the manifests. Words in capitals are placeholders.
+    pub(crate) command: String,
+    /// The object, or null if the source is not one.
+    #[serde(skip)]
+    pub(crate) value: Value,
+}
+
+/// Why a source is not checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) enum Cause {
+    Template,
+    Variable,
+    Patch,
+    Overlay,
+    Encrypted,
+    NginxValues,
+}
+
+impl Cause {
+    /// Returns the name, which `lint` uses as a reason, and a description.
+    pub(crate) fn describe(self) -> (&'static str, &'static str) {
+        match self {
+            Cause::Template => ("Template", "is a template"),
+            Cause::Variable => ("Variable", "has a variable"),
+            Cause::Patch => ("Patch", "is a patch"),
+            Cause::Overlay => ("Overlay", "depends on the overlay or chart that is built"),
+            Cause::Encrypted => ("Encrypted", "is encrypted"),
+            Cause::NginxValues => ("NginxValues", "has settings of ingress-nginx, which may restrict access"),
+        }
+    }
+}
+
+impl Unchecked {
+    /// Returns whether the source has, or may have, a kind that `is_wanted` accepts.
+    pub(crate) fn may_have(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        self.kinds.is_empty() || self.kinds.iter().any(|kind| is_wanted(kind))
+    }
+}
+
+impl Repository {
+    /// Reads files and directories, and standard input for `-`.
+    pub(crate) fn read(paths: &[PathBuf]) -> Result<Repository> {
+        let mut files = BTreeMap::new();
+        for path in paths {
+            files.extend(read_path(path).with_context(|| format!("failed to read {}", path.display()))?);
+        }
+        Ok(Repository::from_files(&files))
+    }
+
+    fn from_files(files: &BTreeMap<PathBuf, FileBytes>) -> Repository {
+        let mut repository = Repository { files: files.len(), ..Repository::default() };
+        let mut parsed = BTreeMap::new();
+        for (file, bytes) in files {
+            match bytes {
+                Ok(bytes) => {
+                    parsed.insert(file.as_path(), manifests::raw_documents(bytes));
+                }
+                Err(why) => {
+                    repository.errors.push((Place { file: file.clone(), document: 0, line: 0 }, why.to_string()))
+                }
+            }
+        }
+
+        let layout = Layout::of(&parsed);
+        let mut documents = Vec::new();
+        for (file, raw) in parsed {
+            documents.extend(repository.add_file(file, raw, &layout));
+        }
+        repository.set_aside_overlays(&layout);
+        repository.add_releases(&documents, &layout);
+        repository
+    }
+
+    /// Sorts the documents of one file, and returns those that were parsed.
+    fn add_file(&mut self, file: &Path, raw: Vec<RawDocument<'_>>, layout: &Layout) -> Vec<(PathBuf, Value)> {
+        // A condition or loop can span documents, so the whole file is a template.
+        if raw.iter().any(|document| is_template(document, layout.is_chart_template(file))) {
+            let lines = raw.iter().flat_map(|document| document.text.lines());
+            let mut kinds = Vec::from_iter(lines.filter_map(written_kind));
+            if kinds.iter().any(|kind| !kind.chars().all(char::is_alphanumeric)) {
+                kinds.clear();
+            }
+            let is_helm = raw.iter().any(|document| document.text.contains("{{"));
+            self.set_aside(file, kinds, if is_helm { Cause::Template } else { Cause::Variable }, Value::Null, layout);
+            return Vec::new();
+        }
+
+        // Next to an object that we serve, any other document is probably a part of it after a misplaced `---`.
+        let is_served = |value: &Value| is_manifest(value) && implemented_kind(value).is_some();
+        let has_ours = raw.iter().flat_map(|document| document.values.iter().flatten()).any(is_served);
+        let mut has_manifest = false;
+        let mut documents = Vec::new();
+        for (index, document) in raw.into_iter().enumerate() {
+            let place = Place { file: file.to_owned(), document: index + 1, line: document.line };
+            let values = match document.values {
+                Ok(values) => values,
+                Err(ManifestError::Syntax { .. }) if !has_ours && !may_matter(document.text) => continue,
+                Err(error) => {
+                    has_manifest = true;
+                    self.errors.push((place, error.to_string()));
+                    continue;
+                }
+            };
+            for value in values {
+                if has_ours || is_manifest(&value) {
+                    has_manifest = true;
+                    self.add_manifest(Manifest { place: place.clone(), value: value.clone() }, layout);
+                }
+                documents.push((file.to_owned(), value));
+            }
+        }
+        self.other_files += usize::from(!has_manifest);
+        documents
+    }
+
+    fn add_manifest(&mut self, manifest: Manifest, layout: &Layout) {
+        match unchecked_cause(&manifest, layout) {
+            Some(cause) => self.set_object_aside(manifest, cause, layout),
+            None => self.manifests.push(manifest),
+        }
+    }
+
+    /// Keeps the first definition of an object that several overlays or charts define. Any other duplicate is a mistake,
+    /// and stays for the command to report.
+    fn set_aside_overlays(&mut self, layout: &Layout) {
+        let mut first_definitions = BTreeMap::new();
+        for manifest in std::mem::take(&mut self.manifests) {
+            let position = *first_definitions.entry(object_id(&manifest.value)).or_insert(self.manifests.len());
+            match self.manifests.get(position) {
+                Some(first)
+                    if implemented_kind(&first.value).is_some()
+                        && implemented_kind(&manifest.value).is_some()
+                        && layout.are_built_apart(&first.place.file, &manifest.place.file) =>
+                {
+                    if first.value != manifest.value {
+                        self.set_object_aside(manifest, Cause::Overlay, layout);
+                    }
+                }
+                _ => self.manifests.push(manifest),
+            }
+        }
+    }
+
+    /// Finds the Helm releases, and the other documents that make or change objects when they are rendered.
+    fn add_releases(&mut self, documents: &[(PathBuf, Value)], layout: &Layout) {
+        let outputs = self.manifests.iter().map(|manifest| &manifest.value);
+        let outputs = outputs.filter(|it| matches!(text(&it["kind"]), "Ingress" | "Deployment" | "DaemonSet"));
+        let rendered = Vec::from_iter(outputs.map(|it| it["metadata"]["labels"]["app.kubernetes.io/instance"].clone()));
+
+        for (file, document) in documents {
+            let mut releases = helm::releases(file, layout.chart_of(file), document, documents);
+            let is_rendered = |release: &Release| rendered.iter().any(|name| *name == release.name);
+            let is_read = releases.iter().any(|release| release.is_ingress_nginx() || is_rendered(release));
+            if !is_read && helm::has_nginx_values(document) {
+                self.set_aside(file, Vec::new(), Cause::NginxValues, Value::Null, layout);
+                if let (Some(release), Some(unchecked)) = (releases.first(), self.unchecked.last_mut()) {
+                    unchecked.command = release.command();
+                }
+            } else if helm::generates_routes(document) {
+                self.set_aside(file, Vec::new(), Cause::Template, Value::Null, layout);
+            }
+            releases.retain(|release| !is_rendered(release));
+            self.releases.extend(releases);
+
+            let patched = patched_kinds(document);
+            if !patched.is_empty() {
+                self.set_aside(file, patched, Cause::Patch, Value::Null, layout);
+            }
+        }
+    }
+
+    fn set_object_aside(&mut self, Manifest { place, value }: Manifest, cause: Cause, layout: &Layout) {
+        let kinds = Vec::from_iter(value["kind"].as_str().map(str::to_owned));
+        self.set_aside(&place.file, kinds, cause, value, layout);
+    }
+
+    fn set_aside(&mut self, file: &Path, kinds: Vec<String>, cause: Cause, value: Value, layout: &Layout) {
+        let name = quoted(&display_path(file));
+        let command = match (cause, layout.build_command(file)) {
+            (Cause::Encrypted, _) => format!("sops --decrypt {name}"),
+            (Cause::Variable, Some(build)) => format!("{build} | flux envsubst --strict"),
+            (Cause::Variable, None) => format!("flux envsubst --strict < {name}"),
+            (_, Some(build)) => build,
+            (Cause::Patch | Cause::Overlay, None) => "flux build kustomization NAME --path DIRECTORY".to_owned(),
+            (_, None) => "helm template CHART".to_owned(),
+        };
+        self.unchecked.push(Unchecked { file: display_path(file), kinds, cause, command, value });
+    }
+}
+
+fn read_path(path: &Path) -> std::io::Result<Vec<(PathBuf, FileBytes)>> {
+    if path == Path::new("-") {
+        let mut bytes = Vec::new();
+        std::io::stdin().read_to_end(&mut bytes)?;
+        return Ok(vec![("/dev/stdin".into(), Ok(bytes.into()))]);
+    }
+    if !path.is_dir() {
+        return Ok(vec![(layout::normalize(path), Ok(std::fs::read(path)?.into()))]);
+    }
+    let files = manifests::read_files(path)?.into_iter();
+    Ok(files.map(|(file, bytes)| (layout::normalize(&path.join(&*file)), bytes)).collect())
+}
+
+/// Returns whether a document is meant as a Kubernetes object, even if it lacks a field. One field is not enough,
+/// because `Chart.yaml` has an `apiVersion`, and values files often have a `kind`.
+fn is_manifest(value: &Value) -> bool {
+    ["apiVersion", "kind", "metadata", "spec"].iter().filter(|field| value.get(field).is_some()).count() >= 2
+}
+
+/// Returns whether unparsable text may be a manifest, or values that configure an Ingress.
+fn may_matter(source: &str) -> bool {
+    ["kind:", "\"kind\"", "apiVersion", "ingress", "parentRefs"].iter().any(|word| source.contains(word))
+}
+
+/// Returns whether a document is unparsable because it is a template. Outside of a chart, the syntax error must be on
+/// the line of an expression, because manifests often hold the templates of other programs in their strings.
+fn is_template(document: &RawDocument<'_>, is_in_chart: bool) -> bool {
+    let Err(ManifestError::Syntax { line, .. }) = document.values else { return false };
+    if is_in_chart && document.text.contains("{{") {
+        return true;
+    }
+    let index = usize::try_from(line).ok().and_then(|line| line.checked_sub(document.line));
+    let Some(failed) = index.and_then(|index| document.text.lines().nth(index)) else { return false };
+    may_matter(document.text) && ["{{", "{%", "${"].iter().any(|start| failed.contains(start))
+}
+
+/// Returns the kind that a line of a template gives its object.
+fn written_kind(line: &str) -> Option<String> {
+    Some(line.strip_prefix("kind:")?.trim().trim_matches(['"', '\'']).to_owned())
+}
+
+/// Returns why an object cannot be checked as it is written.
+fn unchecked_cause(Manifest { place, value }: &Manifest, layout: &Layout) -> Option<Cause> {
+    if layout.is_patch(&place.file) {
+        return Some(Cause::Patch);
+    }
+    let kind = implemented_kind(value)?;
+    if value["sops"].is_object() {
+        return Some(Cause::Encrypted);
+    }
+
+    let is_invalid = matches!(Object::from_value(value.clone()), Err(DecodeError::Invalid { .. }));
+    // Kustomize renames a Namespace, so its name is often a placeholder.
+    if is_invalid && kind == ObjectKind::Namespace && layout.build_command(&place.file).is_some() {
+        return Some(Cause::Overlay);
+    }
+    if is_invalid { variables::anywhere(value) } else { variables::in_routing(kind, value) }
+}
+
+/// Returns the kinds that a kustomization, or a Kustomization of Flux, patches without a manifest of that kind.
+fn patched_kinds(document: &Value) -> Vec<String> {
+    if !matches!(text(&document["kind"]), "Kustomization" | "Component" | "") {
+        return Vec::new();
+    }
+    let mut kinds = Vec::new();
+    for patches in [&document["patches"], &document["patchesJson6902"], &document["spec"]["patches"]] {
+        for patch in list(patches) {
+            kinds.extend(patch["target"]["kind"].as_str().map(str::to_owned));
+            kinds.extend(text(&patch["patch"]).lines().filter_map(written_kind));
+        }
+    }
+    kinds
+}
+
+/// Returns the kind of an object, if we implement it in the object's API group.
+pub(crate) fn implemented_kind(object: &Value) -> Option<ObjectKind> {
+    let kind = ObjectKind::parse(text(&object["kind"]))?;
+    (group_of(kind.api_versions()[0]) == group_of(text(&object["apiVersion"]))).then_some(kind)
+}
+
+pub(crate) fn group_of(api_version: &str) -> &str {
+    api_version.rsplit_once('/').map_or("", |(group, _)| group)
+}
+
+/// Returns the namespace of an object, which is `default` if it has none.
+pub(crate) fn namespace_of(object: &Value) -> &str {
+    object["metadata"]["namespace"].as_str().filter(|name| !name.is_empty()).unwrap_or("default")
+}
+
+/// Returns `Kind/namespace/name`, as the status has it.
+pub(crate) fn object_id(object: &Value) -> String {
+    let is_namespaced = implemented_kind(object).is_none_or(ObjectKind::is_namespaced);
+    let namespace = if is_namespaced { namespace_of(object) } else { "" };
+    format!("{}/{namespace}/{}", text(&object["kind"]), text(&object["metadata"]["name"]))
+}
+
+#[cfg(test)]
+impl Repository {
+    /// Takes the name and content of each file.
+    pub(crate) fn from_texts(files: &[(&str, &str)]) -> Repository {
+        let files = files.iter().map(|(name, text)| (PathBuf::from(name), Ok(text.as_bytes().to_vec().into())));
+        Repository::from_files(&files.collect())
+    }
+}
