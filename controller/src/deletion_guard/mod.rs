@@ -8,4 +8,4 @@ mod saved_counts;
 pub use all_kinds::DeletionGuard;
 pub use definitions::{DefinitionGuard, StoredDefinitions};
 pub use kind::{Baseline, EQUAL_LIST_AFTER_MS, GUARDED_FROM, KindGuard};
-pub use saved_counts::{ObjectCounts, SavedCounts};
+pub use saved_counts::{LoadedCounts, ObjectCounts, SavedCounts};

@@ -12,6 +12,7 @@ use translate::ObjectId;
 
 use super::kind::Baseline;
 use crate::atomic_file::replace;
+use crate::source::Batch;
 
 /// The number of objects by kind and namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,9 +23,11 @@ impl ObjectCounts {
     pub fn add(&mut self, object: &ObjectId) {
         let kind = object.kind().as_str();
         let namespace = &*object.key().namespace;
-        match self.0.get_mut(kind).and_then(|namespaces| namespaces.get_mut(namespace)) {
-            Some(count) => *count += 1,
-            None => drop(self.0.entry(kind.to_owned()).or_default().insert(namespace.to_owned(), 1)),
+        // `entry` would allocate both keys for every object.
+        if let Some(count) = self.0.get_mut(kind).and_then(|namespaces| namespaces.get_mut(namespace)) {
+            *count += 1;
+        } else {
+            self.0.entry(kind.to_owned()).or_default().insert(namespace.to_owned(), 1);
         }
     }
 
@@ -32,9 +35,12 @@ impl ObjectCounts {
     pub fn remove(&mut self, object: &ObjectId) {
         let Some(namespaces) = self.0.get_mut(object.kind().as_str()) else { return };
         let namespace = &*object.key().namespace;
-        match namespaces.get_mut(namespace) {
-            Some(count) if *count > 1 => *count -= 1,
-            _ => drop(namespaces.remove(namespace)),
+        if let Some(count) = namespaces.get_mut(namespace)
+            && *count > 1
+        {
+            *count -= 1;
+        } else {
+            namespaces.remove(namespace);
         }
     }
 
@@ -53,7 +59,7 @@ pub struct SavedCounts {
     cluster_id: Arc<OnceLock<String>>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Record {
     /// The runtime directory, which identifies the run.
     run: String,
@@ -70,6 +76,21 @@ struct Record {
     cluster_id: Option<String>,
 }
 
+/// The counts from before the controller restarted.
+#[derive(Debug)]
+pub struct LoadedCounts(Record);
+
+impl LoadedCounts {
+    /// Returns what the first list of a part is compared with. See [`Batch::part`].
+    pub fn baseline(&self, part: &str) -> Baseline {
+        let LoadedCounts(record) = self;
+        let objects =
+            if part == Batch::WHOLE_DIRECTORY { record.objects } else { record.kinds.get(part).copied().unwrap_or(0) };
+        let namespaces = record.namespaces.0.get(part).cloned().unwrap_or_default();
+        Baseline { objects, namespaces, cluster_id: record.cluster_id.clone() }
+    }
+}
+
 impl SavedCounts {
     /// Locates the file in the `state` directory, for the run with runtime directory `run`.
     pub fn new(state: &Path, run: &Path) -> SavedCounts {
@@ -82,19 +103,9 @@ impl SavedCounts {
         self.cluster_id.get_or_init(|| uid.to_owned());
     }
 
-    /// Reads the file and returns a lookup by kind ("" for the total). Counts are 0 if the file is unreadable or from
-    /// another run.
-    pub fn load(&self) -> impl Fn(&str) -> Baseline + use<> {
-        let record = self.read();
-        move |kind| {
-            let objects = record.as_ref().map(|record| match kind {
-                "" => record.objects,
-                kind => record.kinds.get(kind).copied().unwrap_or(0),
-            });
-            let namespaces = record.as_ref().and_then(|record| record.namespaces.0.get(kind).cloned());
-            let cluster_id = record.as_ref().and_then(|record| record.cluster_id.clone());
-            Baseline { objects: objects.unwrap_or(0), namespaces: namespaces.unwrap_or_default(), cluster_id }
-        }
+    /// Reads the file. All counts are 0 if it is unreadable or from another run.
+    pub fn load(&self) -> LoadedCounts {
+        LoadedCounts(self.read().unwrap_or_default())
     }
 
     fn read(&self) -> Option<Record> {
@@ -106,6 +117,7 @@ impl SavedCounts {
                 return None;
             }
         };
+
         let record = serde_json::from_slice::<Record>(&bytes).inspect_err(|error| {
             tracing::warn!(path = %self.path.display(), %error, "failed to read the saved object counts");
         });

@@ -12,7 +12,7 @@ use super::stored::Stored;
 /// One update from a source.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// The unit that the mass-deletion guard tracks: a kind, or empty for a directory.
+    /// The unit that the mass-deletion guard tracks: a kind, or [`Batch::WHOLE_DIRECTORY`].
     pub part: &'static str,
     /// Changes from watch events. They apply before `listed`.
     pub observed: Vec<Change>,
@@ -30,11 +30,16 @@ pub struct Batch {
     pub seen: Option<Seen>,
 }
 
+impl Batch {
+    /// The only part of a manifest directory, which has the objects of all kinds.
+    pub const WHOLE_DIRECTORY: &'static str = "";
+}
+
 impl From<manifests::Update> for Batch {
     fn from(manifests::Update { observed, listed, findings }: manifests::Update) -> Batch {
         let listed =
             listed.map(|manifests::Listing { changes, objects, missing }| Listing { changes, objects, missing });
-        Batch { observed, listed, findings, ..Batch::default() }
+        Batch { part: Batch::WHOLE_DIRECTORY, observed, listed, findings, ..Batch::default() }
     }
 }
 

@@ -39,7 +39,7 @@ impl Source {
     /// Returns the possible values of [`Batch::part`].
     pub fn parts(&self) -> Vec<&'static str> {
         match self {
-            Source::Directory(..) => vec![""],
+            Source::Directory(..) => vec![Batch::WHOLE_DIRECTORY],
             Source::Cluster(cluster) => cluster.parts(),
         }
     }

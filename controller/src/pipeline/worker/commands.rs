@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use translate::objects::NO_TIME;
 
 use super::Worker;
+use super::intake::FoundBy;
 use crate::pipeline::handle::{Command, DebugView};
 use crate::pipeline::safeguards::StoredState;
 use crate::source::Seen;
@@ -14,8 +15,8 @@ use crate::source::Seen;
 impl Worker {
     pub(super) fn handle(&mut self, command: Command) {
         match command {
-            Command::Rescan(reply) => self.waiting.push(reply),
-            Command::Apply(change) => self.queued.push(change),
+            Command::Rescan(reply) => self.rescans.request(reply),
+            Command::Apply(change) => self.pending.internal.push(change),
             Command::RestoreOwnerTable(table, reply) => {
                 self.restore_owner_table(&table);
                 let _ = reply.send(());
@@ -43,9 +44,9 @@ impl Worker {
                 let mut passed = self.guard.confirm();
                 passed.extend(self.safeguards.confirm());
                 let seen = Seen::at(Instant::now());
-                let immediate = self.enqueue(passed, seen, true);
+                let immediate = self.enqueue(passed, seen, FoundBy::List);
                 self.publish(immediate, seen);
-                self.scanned.push((self.backlog.position(), reply));
+                self.rescans.wait_for_backlog(&self.pending.backlog, reply);
             }
             Command::Debug(view, reply) => {
                 let _ = reply.send(match view {
@@ -61,13 +62,14 @@ impl Worker {
         if let Some(state) = &state {
             self.translator.restore_fleet_shares(&state.shares);
         }
-        let mut passed =
-            self.guard.set_unconfirmed(&state.as_ref().map(|it| it.definitions.kinds.clone()).unwrap_or_default());
+
+        let unconfirmed = state.as_ref().map(|state| state.definitions.kinds.clone()).unwrap_or_default();
+        let mut passed = self.guard.set_unconfirmed(&unconfirmed);
         let confirmed = self.safeguards.restore(state);
-        let seen = Seen::at(Instant::now());
+
         // A new leader must not serve the confirmed deletions for another moment, so they bypass the backlog.
         passed.extend(confirmed);
-        self.publish(passed, seen);
+        self.publish(passed, Seen::at(Instant::now()));
     }
 
     /// Lists the active objects without their contents, which may be secret.
