@@ -65,7 +65,7 @@ struct Quota {
 
 /// The state of a connection, which carries one request.
 #[derive(Default)]
-struct Admission {
+struct ConnectionState {
     /// Held until the connection closes, because a client can read its response slowly.
     permit: OnceLock<Arc<OwnedSemaphorePermit>>,
     admitted: Notify,
@@ -96,18 +96,20 @@ pub(crate) async fn serve(listener: Listener, ca: &ArcSwap<Ca>, api: Api) -> Inf
 
 impl Server {
     async fn connection(self: Arc<Self>, tcp: TcpStream, tls: TlsAcceptor, slot: Slot) {
-        let admission = Admission::default();
+        let state = ConnectionState::default();
         let mut exchange = std::pin::pin!(async {
             let stream = tls.accept(tcp).await.ok()?;
-            let service = service_fn(|request| self.respond(request, &admission));
+            let service = service_fn(|request| self.respond(request, &state));
             let mut http = http1::Builder::new();
             http.keep_alive(false).max_buf_size(HEADER_BYTES_MAX);
             http.serve_connection(TokioIo::new(stream), service).await.ok()
         });
+
         tokio::select! {
             _ = timeout(AUTHENTICATION_TIMEOUT, slot.unless_evicted(&mut exchange)) => return,
-            () = admission.admitted.notified() => {}
+            () = state.admitted.notified() => {}
         }
+
         // All callers have the address of the API server, so eviction could not tell them apart.
         drop(slot);
         let _closed = timeout(REQUEST_TIMEOUT, exchange).await;
@@ -116,7 +118,7 @@ impl Server {
     async fn respond(
         self: &Arc<Self>,
         request: Request<Incoming>,
-        admission: &Admission,
+        state: &ConnectionState,
     ) -> Result<Response, Infallible> {
         // Closing a connection with an unread body resets it, and the API server then loses the response.
         let (head, body) = request.into_parts();
@@ -124,28 +126,23 @@ impl Server {
             return Ok(failure(StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large or incomplete"));
         };
         let mut request = Request::from_parts(head, Body::from(body));
+
         // The Service selects all replicas, so a follower responds before it spends a TokenReview.
         if let Some(response) = self.api.unless_serving() {
             return Ok(failure(response.status(), "this controller replica is not the leader, or is starting"));
         }
+
         let token = request.headers().get(TENANT_TOKEN_HEADER).and_then(|value| value.to_str().ok());
-        let busy = || failure(StatusCode::TOO_MANY_REQUESTS, "too many requests from this namespace; try again");
         let namespace = match self.authenticator.authenticate(token.unwrap_or_default()).await {
             Ok(namespace) => namespace,
-            Err(Rejection::Throttled) => return Ok(busy()),
-            Err(error @ Rejection::Unavailable) => {
-                return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()));
-            }
-            Err(_) => {
-                let why =
-                    format!("{TENANT_TOKEN_HEADER} must be a ServiceAccount token for the audience {TENANT_AUDIENCE}");
-                return Ok(failure(StatusCode::UNAUTHORIZED, why));
-            }
+            Err(rejection) => return Ok(unauthenticated(rejection)),
         };
-        let Some((quota, permit)) = self.acquire(&namespace) else { return Ok(busy()) };
-        let permit = Arc::clone(admission.permit.get_or_init(|| Arc::new(permit)));
-        admission.admitted.notify_one();
+
+        let Some((quota, permit)) = self.acquire(&namespace) else { return Ok(too_many_requests()) };
+        let permit = Arc::clone(state.permit.get_or_init(|| Arc::new(permit)));
+        state.admitted.notify_one();
         request.extensions_mut().insert(Tenant(namespace));
+
         // Work on the blocking pool cannot be canceled, so it must keep its permits when the client disconnects.
         let server = Arc::clone(self);
         let response = tokio::spawn(async move {
@@ -175,9 +172,26 @@ impl Server {
     fn acquire(&self, namespace: &str) -> Option<(Arc<Quota>, OwnedSemaphorePermit)> {
         let mut quotas = self.quotas.lock();
         quotas.retain(|_, quota| quota.requests.available_permits() < MAX_REQUESTS);
+
         let new = || Arc::new(Quota { requests: Arc::new(Semaphore::new(MAX_REQUESTS)), build: Semaphore::new(1) });
         let quota = quotas.entry(namespace.to_owned()).or_insert_with(new);
         let permit = Arc::clone(&quota.requests).try_acquire_owned().ok()?;
         Some((Arc::clone(quota), permit))
     }
+}
+
+fn unauthenticated(rejection: Rejection) -> Response {
+    match rejection {
+        Rejection::Throttled => too_many_requests(),
+        Rejection::Unavailable => failure(StatusCode::SERVICE_UNAVAILABLE, rejection.to_string()),
+        _ => {
+            let why =
+                format!("{TENANT_TOKEN_HEADER} must be a ServiceAccount token for the audience {TENANT_AUDIENCE}");
+            failure(StatusCode::UNAUTHORIZED, why)
+        }
+    }
+}
+
+fn too_many_requests() -> Response {
+    failure(StatusCode::TOO_MANY_REQUESTS, "too many requests from this namespace; try again")
 }

@@ -55,7 +55,8 @@ pub(crate) fn register(registry: &mut Registry, publisher: &Publisher) -> TaskMe
         watch_metrics.update(&watches);
         queues.of(["watch"]).set(watches.waiting() as u64);
         queues.of(["push"]).set(timeline.awaited() as u64);
-        let syncing = fleets.all().into_iter().map(|(_, fleet)| fleet.with(|fleet| fleet.admission().taken() as u64));
+        let syncing =
+            fleets.all().into_iter().map(|(_, fleet)| fleet.with(|fleet| fleet.full_sync_limit().taken() as u64));
         queues.of(["admission"]).set(syncing.sum());
         queues.of(["traces"]).set(timeline.open_traces() as u64);
     });

@@ -296,9 +296,9 @@ mod tests {
     fn the_full_syncs_of_one_fleet_do_not_delay_those_of_another() {
         let names = ["a", "b"].map(|name| FleetName::new("scalws", name));
         let fleets = Fleets::new(names.clone(), 1);
-        let [a, b] = names.map(|name| fleets.get(&name).unwrap().with(|fleet| Arc::clone(fleet.admission())));
-        let taken: Vec<_> = std::iter::from_fn(|| a.admit(true)).collect();
+        let [a, b] = names.map(|name| fleets.get(&name).unwrap().with(|fleet| Arc::clone(fleet.full_sync_limit())));
+        let taken: Vec<_> = std::iter::from_fn(|| a.try_acquire(true)).collect();
         assert!(!taken.is_empty());
-        assert!(b.admit(true).is_some());
+        assert!(b.try_acquire(true).is_some());
     }
 }

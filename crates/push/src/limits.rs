@@ -151,7 +151,7 @@ impl Default for Sizes {
     }
 }
 
-/// Returns the timeout for a push of this size, which is also the lifetime of its admission permit.
+/// Returns the timeout for a push of this size, which is also the lifetime of its full sync permit.
 pub fn push_deadline_ms(bytes: u64) -> u64 {
     PUSH_MS.saturating_add((bytes >> 20).saturating_mul(PUSH_MS_PER_MIB))
 }

@@ -70,12 +70,19 @@ impl FleetName {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct BudgetScope(FleetName);
 
+/// The fleets in a [`BudgetScope`].
+pub(crate) enum ScopeFleets<'a> {
+    ProxyFleet(&'a FleetName),
+    /// The own fleets of the Gateways in this namespace.
+    GatewaysIn(&'a str),
+}
+
 /// Formats a ProxyFleet as `NAMESPACE/NAME`, and the own fleets of a namespace's Gateways as `NAMESPACE/*`.
 impl fmt::Display for BudgetScope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.proxy_fleet() {
-            Ok(fleet) => write!(f, "{fleet}"),
-            Err(namespace) => write!(f, "{namespace}/*"),
+        match self.fleets() {
+            ScopeFleets::ProxyFleet(fleet) => write!(f, "{fleet}"),
+            ScopeFleets::GatewaysIn(namespace) => write!(f, "{namespace}/*"),
         }
     }
 }
@@ -85,9 +92,12 @@ impl BudgetScope {
         BudgetScope(if fleet.is_of_gateway() { FleetName::new(&fleet.namespace, "") } else { fleet.clone() })
     }
 
-    /// Returns the ProxyFleet, or else the namespace of the Gateways.
-    pub(crate) fn proxy_fleet(&self) -> Result<&FleetName, &str> {
-        if self.0.name.is_empty() { Err(&self.0.namespace) } else { Ok(&self.0) }
+    pub(crate) fn fleets(&self) -> ScopeFleets<'_> {
+        if self.0.name.is_empty() {
+            ScopeFleets::GatewaysIn(&self.0.namespace)
+        } else {
+            ScopeFleets::ProxyFleet(&self.0)
+        }
     }
 }
 

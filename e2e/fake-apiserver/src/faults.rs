@@ -83,7 +83,7 @@ pub(crate) struct Triggered {
 
 /// Whether a request may be executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Admission {
+pub enum FaultDecision {
     /// Execute it now.
     Proceed,
     /// Check again after this many milliseconds.
@@ -133,11 +133,11 @@ impl Faults {
         resource: &str,
         namespace: &str,
         triggered: &mut Triggered,
-    ) -> Admission {
+    ) -> FaultDecision {
         if self.paused {
-            return Admission::Blocked;
+            return FaultDecision::Blocked;
         }
-        let mut admission = Admission::Proceed;
+        let mut decision = FaultDecision::Proceed;
         for (id, fault) in &mut self.faults {
             let matches = fault.verb.is_none_or(|one| one == verb)
                 && fault.resource.as_ref().is_none_or(|one| one == resource)
@@ -156,21 +156,21 @@ impl Faults {
                 }
                 Effect::EmptyList => triggered.empty = true,
                 Effect::DropResponse => triggered.dropped = true,
-                Effect::Delay(milliseconds) => admission = Admission::After(milliseconds),
-                Effect::Hang => admission = Admission::Blocked,
+                Effect::Delay(milliseconds) => decision = FaultDecision::After(milliseconds),
+                Effect::Hang => decision = FaultDecision::Blocked,
             }
-            if admission != Admission::Proceed || triggered.rejection.is_some() {
+            if decision != FaultDecision::Proceed || triggered.rejection.is_some() {
                 break;
             }
         }
         self.faults.retain(|(_, fault)| fault.times != Some(0));
-        admission
+        decision
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Admission, Effect, Fault, Faults, Triggered};
+    use super::{Effect, Fault, FaultDecision, Faults, Triggered};
     use crate::api::request::Verb;
 
     #[test]
@@ -194,10 +194,10 @@ mod tests {
         faults.add(Fault::of_all(Effect::Delay(5)));
         let hang = faults.add(Fault::of_all(Effect::Hang));
         let mut triggered = Triggered::default();
-        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), Admission::After(5));
-        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), Admission::Blocked);
-        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), Admission::Blocked);
+        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), FaultDecision::After(5));
+        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), FaultDecision::Blocked);
+        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), FaultDecision::Blocked);
         faults.remove(hang);
-        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), Admission::Proceed);
+        assert_eq!(faults.admit(Verb::Get, "pods", "", &mut triggered), FaultDecision::Proceed);
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::api::request::{Method, Request, Response};
-use crate::faults::Admission;
+use crate::faults::FaultDecision;
 use crate::server::watch::{Next, WatchId};
 use crate::server::{Reply, Server};
 
@@ -87,11 +87,11 @@ impl Shared {
         loop {
             changes.mark_unchanged();
             match self.with_silently(|server| server.admit(&mut call)) {
-                Admission::Proceed => break,
+                FaultDecision::Proceed => break,
                 // sleep: the injected delay.
-                Admission::After(milliseconds) => tokio::time::sleep(Duration::from_millis(milliseconds)).await,
+                FaultDecision::After(milliseconds) => tokio::time::sleep(Duration::from_millis(milliseconds)).await,
                 // The sender is in `self`.
-                Admission::Blocked => changes.changed().await.map_err(|_| ConnectionAborted)?,
+                FaultDecision::Blocked => changes.changed().await.map_err(|_| ConnectionAborted)?,
             }
         }
         match self.with(|server| server.respond(now(), call)) {

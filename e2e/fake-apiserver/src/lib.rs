@@ -28,4 +28,4 @@ pub use counts::Counts;
 pub use faults::{Effect, Fault, FaultId, Faults};
 pub use kinds::{Generation, Kind};
 pub use server::watch::{Next, WatchId};
-pub use server::{Admission, Call, Reply, Server, Settings};
+pub use server::{Call, FaultDecision, Reply, Server, Settings};

@@ -13,7 +13,7 @@ use controller::source::Listing;
 use controller::source::cluster::Output;
 use proxy_api::Key;
 use proxy_api::digest::leaf;
-use push::fleet::{Admission, Fleet};
+use push::fleet::{Fleet, FullSyncLimit};
 use push::limits::Sizes;
 use push::server_session::Role;
 use status::RolloutState;
@@ -57,8 +57,8 @@ impl Pipeline {
     pub(crate) fn set_sizes(&self, sizes: Sizes) {
         let is_small = sizes.member_window < Sizes::default().member_window;
         for name in manifests::fleets() {
-            let admission = Arc::new(if is_small { Admission::new(2) } else { Admission::default() });
-            self.with(&name, |fleet| *fleet = Fleet::new(0).with_sizes(sizes).with_admission(admission));
+            let full_sync_limit = Arc::new(if is_small { FullSyncLimit::new(2) } else { FullSyncLimit::default() });
+            self.with(&name, |fleet| *fleet = Fleet::new(0).with_sizes(sizes).with_full_sync_limit(full_sync_limit));
         }
     }
 

@@ -83,7 +83,7 @@ impl Watch {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Admission {
+enum NamespaceState {
     /// Some kind has not been listed yet.
     #[default]
     Pending,
@@ -96,7 +96,7 @@ enum Admission {
 struct Tenant {
     name: Arc<str>,
     watches: Vec<usize>,
-    admission: Admission,
+    state: NamespaceState,
     /// The ticket of the access check in progress.
     check: Option<u64>,
     /// Whether one check has already found that the 403 is specific to this namespace.
@@ -166,19 +166,19 @@ impl NamespaceGate {
         let passes = match output {
             Output::Observed(_) | Output::Listed { .. } if watch.is_policy() => true,
             Output::Findings(_) => true,
-            _ => self.tenants[tenant].admission == Admission::Admitted,
+            _ => self.tenants[tenant].state == NamespaceState::Admitted,
         };
         passes.then_some(output)
     }
 
     /// Returns whether a watch belongs to an excluded namespace.
     pub(super) fn is_excluded(&self, index: usize) -> bool {
-        self.watches[index].tenant.is_some_and(|tenant| self.tenants[tenant].admission == Admission::Excluded)
+        self.watches[index].tenant.is_some_and(|tenant| self.tenants[tenant].state == NamespaceState::Excluded)
     }
 
     /// Returns the excluded namespaces.
     pub(super) fn excluded(&self) -> BTreeSet<Arc<str>> {
-        let excluded = self.tenants.iter().filter(|tenant| tenant.admission == Admission::Excluded);
+        let excluded = self.tenants.iter().filter(|tenant| tenant.state == NamespaceState::Excluded);
         excluded.map(|tenant| Arc::clone(&tenant.name)).collect()
     }
 
@@ -199,11 +199,13 @@ impl NamespaceGate {
         let may_exclude = !self.is_forbidden(&self.required);
         for index in 0..self.tenants.len() {
             let tenant = &self.tenants[index];
-            if tenant.admission == Admission::Pending && self.select(&tenant.watches).all(|it| it.listed.is_some()) {
-                self.set_admission(index, Admission::Admitted, &mut decision);
+            if tenant.state == NamespaceState::Pending && self.select(&tenant.watches).all(|it| it.listed.is_some()) {
+                self.set_state(index, NamespaceState::Admitted, &mut decision);
             }
+
+            // A check starts when the 403s disagree with the state, and the state changes only once it confirms them.
             let tenant = &self.tenants[index];
-            let is_excluded = tenant.admission == Admission::Excluded;
+            let is_excluded = tenant.state == NamespaceState::Excluded;
             let is_forbidden = self.is_forbidden(&tenant.watches);
             let needs_check = if is_excluded { !is_forbidden } else { is_forbidden && may_exclude };
             let is_confirmed = tenant.check.is_some_and(|check| {
@@ -213,6 +215,7 @@ impl NamespaceGate {
                     self.is_forbidden_alone(tenant, check)
                 }
             });
+
             let tenant = &mut self.tenants[index];
             tenant.is_waiting = false;
             if !needs_check {
@@ -222,8 +225,8 @@ impl NamespaceGate {
                 tenant.check = None;
                 tenant.failed_check = false;
                 decision.changed.push((Arc::clone(&tenant.name), !is_excluded));
-                let admission = if is_excluded { Admission::Admitted } else { Admission::Excluded };
-                self.set_admission(index, admission, &mut decision);
+                let state = if is_excluded { NamespaceState::Admitted } else { NamespaceState::Excluded };
+                self.set_state(index, state, &mut decision);
             } else if is_confirmed {
                 // The 403 may be older than the other responses, or come from an API server that has just started.
                 tenant.check = None;
@@ -241,11 +244,11 @@ impl NamespaceGate {
         decision
     }
 
-    fn set_admission(&mut self, tenant: usize, admission: Admission, decision: &mut Decision) {
-        self.tenants[tenant].admission = admission;
+    fn set_state(&mut self, tenant: usize, state: NamespaceState, decision: &mut Decision) {
+        self.tenants[tenant].state = state;
         for &index in &self.tenants[tenant].watches {
             let watch = &self.watches[index];
-            let outputs = if admission == Admission::Excluded { watch.withdraw() } else { watch.admit() };
+            let outputs = if state == NamespaceState::Excluded { watch.withdraw() } else { watch.admit() };
             decision.outputs.extend(outputs.map(|output| (index, output)));
         }
     }

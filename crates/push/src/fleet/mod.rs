@@ -2,11 +2,11 @@
 //!
 //! This module has no I/O or clock. The controller publishes changes, and all sessions of the fleet read them.
 
-mod admission;
 mod bodies;
 mod deltas;
 mod encoding;
 mod frames;
+mod full_sync_limit;
 mod gate;
 mod history;
 mod members;
@@ -27,8 +27,8 @@ use crate::Version;
 use crate::limits::Sizes;
 use crate::secret::Secret;
 
-pub use admission::{Admission, Admitted};
 pub use frames::Frames;
+pub use full_sync_limit::{FullSyncLimit, FullSyncPermit};
 pub use gate::Gate;
 pub use members::{EncodedUpdate, MemberSet, MemberSets, SetDelta, Tombstone, UpdateBuffer, UpdateSize};
 pub use refusals::{Refusals, Retry};
@@ -117,7 +117,7 @@ pub struct Fleet {
     members: MemberSets,
     quarantined: Quarantined,
     refusals: BTreeMap<Arc<str>, Refusals>,
-    admission: Arc<Admission>,
+    full_sync_limit: Arc<FullSyncLimit>,
     pub(crate) gate: Gate,
     pub(crate) reconnects: Reconnects,
     snapshots: Snapshots,
@@ -148,7 +148,7 @@ impl Fleet {
             members: MemberSets::default(),
             quarantined: Quarantined::default(),
             refusals: BTreeMap::new(),
-            admission: Arc::new(Admission::default()),
+            full_sync_limit: Arc::new(FullSyncLimit::default()),
             gate: Gate::default(),
             reconnects: Reconnects::default(),
             snapshots: Snapshots::default(),
@@ -157,9 +157,9 @@ impl Fleet {
         }
     }
 
-    /// Sets the admission limit.
-    pub fn with_admission(mut self, admission: Arc<Admission>) -> Fleet {
-        self.admission = admission;
+    /// Sets the limit of concurrent full syncs.
+    pub fn with_full_sync_limit(mut self, full_sync_limit: Arc<FullSyncLimit>) -> Fleet {
+        self.full_sync_limit = full_sync_limit;
         self
     }
 
@@ -196,6 +196,7 @@ impl Fleet {
         if !change.removes.is_empty() || !change.puts.is_empty() {
             self.take_snapshot();
         }
+
         // Remove first, so that a put of the same key wins.
         for key in change.removes {
             if let Some((leaf, old)) = self.tree.get_at(&key) {
@@ -206,6 +207,7 @@ impl Fleet {
                 changed.push((key, Some(leaf)));
             }
         }
+
         // A bucket is a sorted vector, so it is cheapest to fill in order.
         let mut puts: Vec<&Item> = change.puts.iter().collect();
         puts.sort_by_key(|item| &item.key);
@@ -220,8 +222,10 @@ impl Fleet {
         for digest in change.drop_secrets {
             self.secrets.drop_when_unused(&digest);
         }
+
         let root = self.tree.root();
         for (set, members) in change.members {
+            // An earlier configuration that the load gate still sends may use a deleted set.
             if members.is_none() && !self.snapshots.by_serial.is_empty() {
                 let deleted_in = if root == self.root { self.serial } else { serial };
                 self.snapshots.deleted_sets.insert(set, deleted_in);
@@ -230,6 +234,7 @@ impl Fleet {
                 self.members.set(set, members, serial);
             }
         }
+
         if root != self.root || self.serial == 0 {
             self.history.push(serial, root, changed, &self.sizes);
             self.serial = serial;
@@ -249,12 +254,14 @@ impl Fleet {
             return None;
         }
         self.preserve(&item.key);
+
         let mut secrets = item.secrets.clone();
         secrets.sort_unstable();
         secrets.dedup();
         // The default needs no allocation.
         let secrets: Arc<[Digest]> = if secrets.is_empty() { Arc::default() } else { secrets.into() };
         self.secrets.acquire(&secrets, serial);
+
         self.quarantined.desired(&item.key, &leaf);
         let resource = Resource { body: item.body.clone(), secrets, since: serial };
         Some(self.tree.insert_at(item.key.clone(), leaf, resource).map(|(leaf, old)| {
@@ -402,9 +409,9 @@ impl Fleet {
         refusals
     }
 
-    /// Returns the admission limit.
-    pub fn admission(&self) -> &Arc<Admission> {
-        &self.admission
+    /// Returns the limit of concurrent full syncs.
+    pub fn full_sync_limit(&self) -> &Arc<FullSyncLimit> {
+        &self.full_sync_limit
     }
 }
 

@@ -1,4 +1,4 @@
-//! Handles Hello: negotiates the protocol, checks epoch and admission, then sends Welcome.
+//! Handles Hello: negotiates the protocol, checks the epoch, asks for a permit, then sends Welcome.
 
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::{Hello, NotLeader, Unsupported, Welcome};
@@ -97,9 +97,9 @@ impl ServerSession {
     /// Takes the permit for a full sync, or schedules the next request. The stream stays open meanwhile.
     pub(super) fn request_permit(&mut self, now: u64, fleet: &Fleet) {
         let is_cold = self.lanes.as_ref().is_some_and(|lanes| lanes.is_cold);
-        if let Some(admitted) = fleet.admission().admit(is_cold) {
+        if let Some(permit) = fleet.full_sync_limit().try_acquire(is_cold) {
             let until = now.saturating_add(limits::PUSH_MS);
-            self.permit = Some(Permit { _admitted: admitted, until, used: false });
+            self.permit = Some(Permit { _guard: permit, until, used: false });
             self.permit_retry = None;
             return;
         }

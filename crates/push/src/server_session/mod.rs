@@ -21,7 +21,7 @@ use proto::v1::{
 use proxy_api::Digest;
 
 use crate::Version;
-use crate::fleet::{Admitted, Desired, Fleet};
+use crate::fleet::{Desired, Fleet, FullSyncPermit};
 use crate::wire::{self, ProtocolError};
 use crate::{limits, rejection};
 
@@ -83,11 +83,11 @@ pub struct ServerSession {
     rejection_bytes: usize,
 }
 
-/// An admission permit. A transfer that outlasts it continues without one, so that slow or unresponsive agents cannot
-/// block others.
+/// A permit for a full sync. A transfer that outlasts it continues without one, so that slow or unresponsive agents
+/// cannot block others.
 #[derive(Debug)]
 struct Permit {
-    _admitted: Admitted,
+    _guard: FullSyncPermit,
     until: u64,
     /// Whether the first transfer has started and reset `until`.
     used: bool,

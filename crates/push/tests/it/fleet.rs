@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use prost::Message;
 use proto::v1::{Change, change};
 use proxy_api::{Digest, Key, Tree};
-use push::fleet::{Admission, Fleet, FleetChange, Frames, Item, Retry};
+use push::fleet::{Fleet, FleetChange, Frames, FullSyncLimit, Item, Retry};
 use push::{Secret, Version};
 
 fn key(name: &str) -> Key {
@@ -251,14 +251,14 @@ fn only_transient_rejections_are_retried_with_backoff() {
 }
 
 #[test]
-fn admission_is_bounded_and_prefers_empty_agents() {
-    let admission = Arc::new(Admission::new(4));
-    let warm: Vec<_> = (0..4).filter_map(|_| admission.admit(false)).collect();
+fn the_full_sync_limit_is_bounded_and_prefers_empty_agents() {
+    let full_sync_limit = Arc::new(FullSyncLimit::new(4));
+    let warm: Vec<_> = (0..4).filter_map(|_| full_sync_limit.try_acquire(false)).collect();
     assert_eq!(warm.len(), 2, "half of the places");
-    let cold: Vec<_> = (0..4).filter_map(|_| admission.admit(true)).collect();
+    let cold: Vec<_> = (0..4).filter_map(|_| full_sync_limit.try_acquire(true)).collect();
     assert_eq!(cold.len(), 2, "the rest is for those who have nothing");
     drop(warm);
-    assert!(admission.admit(true).is_some());
+    assert!(full_sync_limit.try_acquire(true).is_some());
 }
 
 #[test]

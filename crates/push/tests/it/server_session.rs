@@ -10,7 +10,7 @@ use proto::v1::{
     MembersResync, Refused, Resync, members,
 };
 use proxy_api::{Digest, Key, MemberTree, Tree};
-use push::fleet::{Admission, Fleet, FleetChange, Item};
+use push::fleet::{Fleet, FleetChange, FullSyncLimit, Item};
 use push::limits::Sizes;
 use push::server_session::{Agent, Close, Event, Input, Role, ServerSession};
 use push::{Secret, Version, limits};
@@ -331,7 +331,7 @@ fn a_fast_start_does_not_extend_the_stall_timeout() {
 }
 
 #[test]
-fn admission_permits_expire() {
+fn full_sync_permits_expire() {
     type Next = fn(&mut Fixture);
     // One agent never sends an ACK, one keeps resyncing, one reads a chunk per second and one cannot be pushed to.
     let silent: Next = |fixture| drop(fixture.poll_all());
@@ -349,15 +349,18 @@ fn admission_permits_expire() {
     };
     let bytes = 3 << 20;
     for (number, next) in [silent, again, slow, refused].into_iter().enumerate() {
-        let mut fleet = Fleet::new(5).with_admission(Arc::new(Admission::new(2)));
+        let mut fleet = Fleet::new(5).with_full_sync_limit(Arc::new(FullSyncLimit::new(2)));
         fleet.publish(put("a", &"x".repeat(bytes)));
         let mut fixture = Fixture::with(fleet);
         fixture.receive(Up::Hello(hello()));
         next(&mut fixture);
-        let other = fixture.fleet.admission().admit(true);
-        assert!(other.is_some() && fixture.fleet.admission().admit(true).is_none(), "agent {number} has no permit");
+        let other = fixture.fleet.full_sync_limit().try_acquire(true);
+        assert!(
+            other.is_some() && fixture.fleet.full_sync_limit().try_acquire(true).is_none(),
+            "agent {number} has no permit"
+        );
         let mut held_ms = 0;
-        while fixture.fleet.admission().admit(true).is_none() {
+        while fixture.fleet.full_sync_limit().try_acquire(true).is_none() {
             assert!(
                 held_ms < limits::PUSH_MS + limits::push_deadline_ms(bytes as u64),
                 "agent {number} keeps its permit"
@@ -1143,9 +1146,9 @@ fn an_agent_without_a_permit_keeps_its_stream_and_gets_endpoints_if_it_serves() 
     let cases: [(_, &[_], &[_]); 2] =
         [(hello(), &["Welcome"], &["Members", "Begin"]), (serving, &["Welcome", "Members"], &["SendBuckets"])];
     for (hello, without_permit, with_permit) in cases {
-        let mut fleet = Fleet::new(5).with_admission(Arc::new(Admission::new(2)));
+        let mut fleet = Fleet::new(5).with_full_sync_limit(Arc::new(FullSyncLimit::new(2)));
         fleet.publish(FleetChange { members: set("s", &[]).members, ..put("a", "1") });
-        let permits: Vec<_> = (0..2).filter_map(|_| fleet.admission().admit(true)).collect();
+        let permits: Vec<_> = (0..2).filter_map(|_| fleet.full_sync_limit().try_acquire(true)).collect();
         let mut fixture = Fixture::with(fleet);
         fixture.receive(Up::Hello(hello));
         fixture.later(1_000);

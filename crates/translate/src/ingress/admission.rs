@@ -9,8 +9,8 @@ use super::parse::{Parsed, Route};
 use crate::model::{Finding, reasons};
 use crate::objects::{Ingress, NamespacedName, ObjectId, ObjectKind};
 use crate::references::subrequest::ServiceHost;
-use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, HostUse, Usage};
+use crate::tenancy::namespace_budget::Age;
 use crate::tenancy::refusal::{Kept, Refusal};
 
 /// The most annotation text that the action of one path repeats.

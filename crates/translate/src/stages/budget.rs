@@ -6,23 +6,25 @@ use std::sync::Arc;
 
 use super::{Key, Stages, gateway_reads};
 use crate::cluster::{ClusterState, FleetName};
-use crate::fleet_name::BudgetScope;
+use crate::fleet_name::{BudgetScope, ScopeFleets};
 use crate::gateway::parent::Parent;
 use crate::gateway::route::Route;
 use crate::ingress::admission;
 use crate::ingress::parse::Parsed;
 use crate::objects::{Budget, NamespacedName, ObjectId};
-use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, Usage};
 use crate::tenancy::fleet_budget::{BudgetContext, Division};
+use crate::tenancy::namespace_budget::Age;
 use crate::tenancy::refusal::Refusal;
 
 /// Returns the cost of the data behind a reference.
-fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
-    let namespace = &id.key().namespace;
+fn data_cost(cluster: &ClusterState, id: &ObjectId) -> u64 {
     if id.kind() != cost::POLICY_DATA {
         return cost::data(cluster, id);
     }
+
+    // This reference stands for all that the policies of a namespace read in it. Each object counts once.
+    let namespace = &id.key().namespace;
     let tls_policies = cluster.policies(namespace).flat_map(|policy| gateway_reads::policy(cluster, policy));
     let reads = tls_policies.chain(gateway_reads::route_policies(cluster, namespace));
     let references = reads.filter_map(Key::into_referenced_object);
@@ -39,10 +41,13 @@ impl Stages {
 
     /// Returns the fleets that share a budget.
     pub(super) fn fleets_in(&self, scope: &BudgetScope) -> Vec<FleetName> {
-        let namespace = match scope.proxy_fleet() {
-            Ok(fleet) => return vec![fleet.clone()],
-            Err(namespace) => namespace,
-        };
+        match scope.fleets() {
+            ScopeFleets::ProxyFleet(fleet) => vec![fleet.clone()],
+            ScopeFleets::GatewaysIn(namespace) => self.gateway_fleets_in(namespace),
+        }
+    }
+
+    fn gateway_fleets_in(&self, namespace: &str) -> Vec<FleetName> {
         let following = self.gateway.placements.range(NamespacedName::new(namespace, "")..);
         let placements = following.take_while(|(gateway, _)| gateway.namespace == namespace);
         placements.filter_map(|(_, placement)| placement.fleet.clone().ok()).collect()
@@ -66,17 +71,20 @@ impl Stages {
         scope: &BudgetScope,
         division: Division,
     ) -> (BTreeSet<Age>, usize) {
-        let Some(mut objects) = self.budgets.remove(scope) else { return Default::default() };
+        // Taken out of the table, because its settings are borrowed from `self` while it changes.
+        let Some(mut fleet_budget) = self.budgets.remove(scope) else { return Default::default() };
+
         let default = Budget::default();
-        let result = objects.settle(&BudgetContext {
+        let result = fleet_budget.settle(&BudgetContext {
             budget: self.budget_of(scope).unwrap_or(&default),
-            data: &|id| data(cluster, id),
+            data: &|id| data_cost(cluster, id),
             owners: cluster.owner_table(),
             recorded: cluster.fleet_shares.waiting.get(&scope.to_string()),
             division,
         });
-        if !objects.is_empty() {
-            self.budgets.insert(scope.clone(), objects);
+
+        if !fleet_budget.is_empty() {
+            self.budgets.insert(scope.clone(), fleet_budget);
         }
         result
     }
@@ -88,10 +96,12 @@ impl Stages {
     /// Returns an Ingress after admission.
     pub(crate) fn admitted_ingress(&self, key: &NamespacedName) -> Option<Arc<Parsed>> {
         let parsed = self.ingresses.get(key)?.requested.as_ref()?;
-        Some(match parsed.fleet.as_ref().and_then(|fleet| self.refusal(fleet, &admission::age(parsed))) {
-            Some(refusal) => Arc::new(admission::refuse(parsed, refusal)),
-            None => Arc::clone(parsed),
-        })
+        if let Some(fleet) = &parsed.fleet
+            && let Some(refusal) = self.refusal(fleet, &admission::age(parsed))
+        {
+            return Some(Arc::new(admission::refuse(parsed, refusal)));
+        }
+        Some(Arc::clone(parsed))
     }
 
     /// Returns a route after admission in all its fleets.

@@ -1,15 +1,15 @@
 //! The budget of a fleet bounds the sum of what its namespaces serve (ADR 0016).
 //!
-//! A namespace keeps the room that it has, and may add what is free. Within that share, its [`Admission`] decides. So no
-//! namespace displaces another. The shares of a full fleet depend on the order of changes, so the cluster state records
-//! them.
+//! A namespace keeps the room that it has, and may add what is free. Within that share, its [`NamespaceBudget`] decides.
+//! So no namespace displaces another. The shares of a full fleet depend on the order of changes, so the cluster state
+//! records them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use compact_str::CompactString;
 
-use super::admission::{Admission, Age, Limits};
 use super::cost::Usage;
+use super::namespace_budget::{Age, Limits, NamespaceBudget};
 use super::refusal::Refusal;
 use crate::collections::Table;
 use crate::fleet_shares::Shares;
@@ -45,7 +45,7 @@ pub(crate) enum Division {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FleetBudget {
     budget: Budget,
-    namespaces: Table<CompactString, Admission>,
+    namespaces: Table<CompactString, NamespaceBudget>,
     /// What the small namespaces serve, and what the others do.
     small: u64,
     large: u64,
@@ -66,7 +66,7 @@ impl FleetBudget {
 
     /// Notes that the data behind a reference has changed. Returns whether an object refers to it.
     pub(crate) fn data_changed(&mut self, id: &ObjectId) -> bool {
-        let is_used = self.namespaces.get(&id.key().namespace).is_some_and(|admission| admission.refers_to(id));
+        let is_used = self.namespaces.get(&id.key().namespace).is_some_and(|namespace| namespace.refers_to(id));
         if is_used {
             self.changed_data.insert(id.clone());
         }
@@ -142,11 +142,11 @@ impl FleetBudget {
 
         for (age, usage) in std::mem::take(&mut self.requests) {
             let growth = namespaces.entry(age.id.key().namespace.clone()).or_default();
-            let admission = self.namespaces.or_default(&age.id.key().namespace);
-            let served = admission.remove(&age);
+            let namespace = self.namespaces.or_default(&age.id.key().namespace);
+            let served = namespace.remove(&age);
             let Some(usage) = usage else { continue };
             *growth += served.map_or(0, |served| usage.bytes.saturating_sub(served));
-            admission.insert(age, usage, context.data);
+            namespace.insert(age, usage, context.data);
         }
         self.smallest_first(namespaces)
     }
@@ -154,7 +154,7 @@ impl FleetBudget {
     /// Sorts namespaces so that, if there is not enough room for all, it is the largest that lack it.
     fn smallest_first(&self, namespaces: BTreeMap<CompactString, u64>) -> Vec<(CompactString, u64)> {
         let mut sorted = Vec::from_iter(namespaces);
-        sorted.sort_by_cached_key(|(name, _)| self.namespaces.get(name).map(Admission::demand));
+        sorted.sort_by_cached_key(|(name, _)| self.namespaces.get(name).map(NamespaceBudget::demand));
         sorted
     }
 
@@ -169,38 +169,38 @@ impl FleetBudget {
     }
 
     /// Returns what the objects of a namespace may cost, after its served ones have grown by `growth` bytes.
-    fn share(&self, namespace: &CompactString, growth: u64) -> u64 {
-        let Some(admission) = self.namespaces.get(namespace) else { return 0 };
+    fn share(&self, name: &CompactString, growth: u64) -> u64 {
+        let Some(namespace) = self.namespaces.get(name) else { return 0 };
         let total = self.budget.fleet_bytes;
         let free = total.saturating_sub(self.taken());
 
         let left_for_small = total.saturating_sub(self.large).max(self.reserve()).saturating_sub(self.small);
-        let while_small = left_for_small.min((SMALL_BYTES - 1).saturating_sub(admission.room));
+        let while_small = left_for_small.min((SMALL_BYTES - 1).saturating_sub(namespace.room));
 
         // An edit must not close what is served only because others have filled the fleet.
         let for_growth = total.saturating_add(total / 2).saturating_sub(self.taken()).min(growth);
 
-        admission.room_for_objects.saturating_add(free.max(while_small).max(for_growth))
+        namespace.room_for_objects.saturating_add(free.max(while_small).max(for_growth))
     }
 
     /// Admits the objects of a namespace, and updates the totals. Returns the number of checks.
     fn decide(&mut self, name: &CompactString, share: u64, owners: &OwnerTable, changed: &mut BTreeSet<Age>) -> usize {
-        let mut admission = self.namespaces.remove(name).unwrap_or_default();
+        let mut namespace = self.namespaces.remove(name).unwrap_or_default();
         let limits = Limits { budget: self.budget.of(name), share, fleet: self.budget.fleet_bytes };
-        *self.total_for(admission.room) -= admission.room;
-        let checked = admission.decide(limits, owners, changed);
-        *self.total_for(admission.room) += admission.room;
+        *self.total_for(namespace.room) -= namespace.room;
+        let checked = namespace.decide(limits, owners, changed);
+        *self.total_for(namespace.room) += namespace.room;
 
         self.waiting.remove(name);
-        if admission.waits_for_fleet() {
+        if namespace.waits_for_fleet() {
             self.waiting.insert(name.clone(), share);
         }
         self.nearly_full.remove(name);
-        if let percent @ NEARLY_FULL_PERCENT.. = admission.percent_of(limits.budget) {
+        if let percent @ NEARLY_FULL_PERCENT.. = namespace.percent_of(limits.budget) {
             self.nearly_full.insert(name.clone(), percent);
         }
-        if !admission.is_empty() {
-            self.namespaces.insert(name.clone(), admission);
+        if !namespace.is_empty() {
+            self.namespaces.insert(name.clone(), namespace);
         }
         checked
     }

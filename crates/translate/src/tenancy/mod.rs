@@ -4,14 +4,14 @@
 //! namespaces that `domains` allows. `port_owner` then applies the grants of that owner on each port.
 //! `required_policies` finds the RoutePolicies that the fleet demands, and `shared_hosts` the hosts that are unsafe for
 //! authentication.
-//! `cost` estimates the memory of an object, `admission` applies the budget of a namespace, and `fleet_budget` the
-//! total. `refusal` decides what an object beyond them keeps.
+//! `cost` estimates the memory of an object, `namespace_budget` applies the budget of a namespace, and `fleet_budget`
+//! the total. `refusal` decides what an object beyond them keeps.
 
-pub(crate) mod admission;
 pub(crate) mod claims;
 pub(crate) mod cost;
 pub(crate) mod domains;
 pub(crate) mod fleet_budget;
+pub(crate) mod namespace_budget;
 pub(crate) mod owner;
 pub(crate) mod port_claims;
 pub(crate) mod port_owner;

@@ -12,7 +12,7 @@ use crate::api::request::{Method, Request, Response, Verb};
 use crate::api::status::Failure;
 use crate::api::target::{Resource, Route, Target, route};
 use crate::counts::Counts;
-pub use crate::faults::Admission;
+pub use crate::faults::FaultDecision;
 use crate::faults::{Faults, Triggered};
 use crate::kinds::Kinds;
 use crate::store::Store;
@@ -118,7 +118,7 @@ impl Server {
     }
 
     /// Applies faults and returns whether the request may be executed.
-    pub fn admit(&mut self, call: &mut Call) -> Admission {
+    pub fn admit(&mut self, call: &mut Call) -> FaultDecision {
         // Taken from the path, because authorization also applies to kinds that are not served.
         let scoped = call.request.target.split_once("/namespaces/").and_then(|(_, rest)| rest.split_once('/'));
         let namespace = scoped.map_or("", |(namespace, _)| namespace);

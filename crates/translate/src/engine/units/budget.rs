@@ -7,9 +7,9 @@ use crate::engine::Engine;
 use crate::fleet_name::BudgetScope;
 use crate::objects::{Object, ObjectKind};
 use crate::stages::Unit;
-use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, Usage};
 use crate::tenancy::fleet_budget::Division;
+use crate::tenancy::namespace_budget::Age;
 
 /// A budget that is nearly full.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use crate::gateway::ca_bundle::CaSource;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
 use crate::objects::{ObjectId, ObjectKind, SecretFile};
-use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, HostUse, Usage};
+use crate::tenancy::namespace_budget::Age;
 use crate::tenancy::refusal::{Kept, Refusal};
 
 /// A listener has a host and a status of its own.

@@ -15,8 +15,8 @@ use crate::fleet_name::BudgetScope;
 use crate::gateway::problem::Problem;
 use crate::model::reasons;
 use crate::objects::{GatewayObject, GatewayObjectSpec, Object, ObjectId, ObjectKind};
-use crate::tenancy::admission::Age;
 use crate::tenancy::cost::{self, HostUse, Usage};
+use crate::tenancy::namespace_budget::Age;
 use crate::tenancy::refusal::{Kept, Refusal};
 
 /// One backend in an action.

@@ -1,4 +1,4 @@
-//! Admission decides which objects of one namespace fit within its budget in a fleet (ADR 0016).
+//! The budget of a namespace decides which of its objects a fleet serves (ADR 0016).
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,7 +105,7 @@ impl Totals {
 /// Totals only grow with more objects, so if the oldest ones fit together, each of them is admitted. Only the objects
 /// from the first refused one on must be checked in order, and a namespace within its budget has none.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Admission {
+pub(crate) struct NamespaceBudget {
     /// The oldest objects, whose usage is in `totals`.
     oldest: BTreeMap<Age, Usage>,
     totals: Totals,
@@ -115,7 +115,7 @@ pub(crate) struct Admission {
     all_objects: u64,
     /// The cost of all their data.
     all_data: u64,
-    /// The cost of the objects that the last [`Admission::decide`] admitted.
+    /// The cost of the objects that the last [`NamespaceBudget::decide`] admitted.
     ///
     /// It does not fall while objects wait for the fleet, so that reverting an edit restores those that it displaced.
     pub(crate) room_for_objects: u64,
@@ -123,7 +123,7 @@ pub(crate) struct Admission {
     pub(crate) room: u64,
 }
 
-impl Admission {
+impl NamespaceBudget {
     /// Adds an object that is not present. `data` gives the cost behind a reference.
     pub(crate) fn insert(&mut self, age: Age, mut usage: Usage, data: &dyn Fn(&ObjectId) -> u64) {
         self.all_objects += usage.bytes;
@@ -197,7 +197,7 @@ impl Admission {
         (100 * self.all_objects / budget.max(1)).max(100 * self.all_data / data_limit(budget).max(1))
     }
 
-    /// Returns the result of the last [`Admission::decide`] for an object.
+    /// Returns the result of the last [`NamespaceBudget::decide`] for an object.
     pub(crate) fn refusal(&self, age: &Age) -> Option<&Refusal> {
         self.newer.get(age)?.1.as_ref()
     }
@@ -326,30 +326,30 @@ mod tests {
                 1..20,
             ),
         ) {
-            let (mut admission, mut objects, mut results) = (Admission::default(), BTreeMap::new(), BTreeMap::new());
+            let (mut namespace, mut objects, mut results) = (NamespaceBudget::default(), BTreeMap::new(), BTreeMap::new());
             for (changes, budget, sizes) in steps {
                 let sizes = (0..).zip(sizes).map(|(number, size)| (id(ObjectKind::Secret, number), u64::from(size % 4) * UNIT));
                 let sizes: BTreeMap<_, _> = sizes.collect();
                 for (id, bytes) in &sizes {
-                    admission.resize(id, *bytes);
+                    namespace.resize(id, *bytes);
                 }
                 let mut changed = BTreeSet::new();
                 for (number, usage) in changes {
                     let age = Age::new(i64::from(number % 3), id(if number < 5 { ObjectKind::HttpRoute } else { ObjectKind::Ingress }, number));
-                    admission.remove(&age);
+                    namespace.remove(&age);
                     objects.remove(&age);
                     results.remove(&age);
                     changed.remove(&age);
                     if let Some(usage) = usage {
-                        admission.insert(age.clone(), usage.clone(), &|id| sizes[id]);
+                        namespace.insert(age.clone(), usage.clone(), &|id| sizes[id]);
                         objects.insert(age.clone(), usage);
                         changed.insert(age);
                     }
                 }
                 let limits = Limits { budget: budget * UNIT, share: u64::MAX, fleet: 0 };
-                admission.decide(limits, &OwnerTable::default(), &mut changed);
+                namespace.decide(limits, &OwnerTable::default(), &mut changed);
                 for age in changed {
-                    results.insert(age.clone(), admission.refusal(&age).map(|refusal| refusal.kept == Kept::Paths));
+                    results.insert(age.clone(), namespace.refusal(&age).map(|refusal| refusal.kept == Kept::Paths));
                 }
                 prop_assert_eq!(&results, &one_by_one(&objects, budget * UNIT, &sizes));
             }

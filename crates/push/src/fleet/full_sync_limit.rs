@@ -7,21 +7,21 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 ///
 /// Fleets do not share it, because the pods of a tenant's Gateways could then keep all permits.
 #[derive(Debug)]
-pub struct Admission {
+pub struct FullSyncLimit {
     busy: AtomicUsize,
     permits: usize,
 }
 
-impl Default for Admission {
-    fn default() -> Admission {
-        Admission::new(64)
+impl Default for FullSyncLimit {
+    fn default() -> FullSyncLimit {
+        FullSyncLimit::new(64)
     }
 }
 
-impl Admission {
+impl FullSyncLimit {
     /// Creates a limit with the given number of permits, at least two.
-    pub fn new(permits: usize) -> Admission {
-        Admission { busy: AtomicUsize::new(0), permits: permits.max(2) }
+    pub fn new(permits: usize) -> FullSyncLimit {
+        FullSyncLimit { busy: AtomicUsize::new(0), permits: permits.max(2) }
     }
 
     /// Returns the number of permits in use.
@@ -30,19 +30,19 @@ impl Admission {
     }
 
     /// Returns a permit if one is available. `cold` means that the agent has no configuration.
-    pub fn admit(self: &Arc<Admission>, cold: bool) -> Option<Admitted> {
+    pub fn try_acquire(self: &Arc<FullSyncLimit>, cold: bool) -> Option<FullSyncPermit> {
         let limit = if cold { self.permits } else { self.permits / 2 };
         let more = |busy| (busy < limit).then_some(busy + 1);
         self.busy.fetch_update(Ordering::AcqRel, Ordering::Acquire, more).ok()?;
-        Some(Admitted(Arc::clone(self)))
+        Some(FullSyncPermit(Arc::clone(self)))
     }
 }
 
 /// A permit that is released when dropped.
 #[derive(Debug)]
-pub struct Admitted(Arc<Admission>);
+pub struct FullSyncPermit(Arc<FullSyncLimit>);
 
-impl Drop for Admitted {
+impl Drop for FullSyncPermit {
     fn drop(&mut self) {
         self.0.busy.fetch_sub(1, Ordering::AcqRel);
     }
