@@ -50,20 +50,27 @@ impl Membership {
         let declared = Arc::clone(&self.declared.borrow());
         let Some(declaration) = declared.get(&convert::fleet_name(&agent.fleet)) else { return false };
         let is_of = |workload: &Workload| agent.workload == workload.to_string();
-        if !declaration.workload.as_ref().is_some_and(is_of)
-            || !self.pod_index.contains(&agent.fleet.namespace, &agent.uid, now)
-        {
+        if !declaration.workload.as_ref().is_some_and(is_of) {
             return false;
         }
-        let removal = if declaration.consented { None } else { Some(progress()) };
-        let latest = match removal {
-            Some(Progress::Pending) => now + REMOVAL_TIMEOUT,
-            Some(Progress::Acknowledged) => now,
-            Some(Progress::Parked) | None => {
+        if !self.pod_index.contains(&agent.fleet.namespace, &agent.uid, now) {
+            return false;
+        }
+
+        if declaration.consented {
+            self.deadlines.lock().remove(agent);
+            return true;
+        }
+
+        let latest = match progress() {
+            Progress::Pending => now + REMOVAL_TIMEOUT,
+            Progress::Acknowledged => now,
+            Progress::Parked => {
                 self.deadlines.lock().remove(agent);
                 return true;
             }
         };
+        // The deadline never moves later, so an agent cannot extend its access by reconnecting.
         let mut deadlines = self.deadlines.lock();
         let deadline = deadlines.entry(agent.clone()).or_insert(latest);
         *deadline = latest.min(*deadline);

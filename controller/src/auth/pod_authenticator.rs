@@ -67,6 +67,7 @@ impl PodAuthenticator {
         let pod = bound_token::claimed(token, SystemTime::now())
             .filter(|(namespace, uid)| self.pod_index.contains(namespace, uid, now) && self.keys.signed(token));
         self.limiter.lock().admit(&digest, pod, now)?;
+
         let bound = review(&self.client, token, AUDIENCE)
             .await
             .and_then(|status| bound_token::bound(&status))
@@ -75,6 +76,7 @@ impl PodAuthenticator {
                     self.limiter.lock().rejected(digest, *rejection, Instant::now());
                 }
             })?;
+
         let agent = self.agent(&bound).await;
         if let Err(rejection) = &agent {
             let BoundToken { namespace, service_account, pod, uid, .. } = &bound;
@@ -95,6 +97,7 @@ impl PodAuthenticator {
         if !self.fleets.is_published() {
             return Err(Rejection::NotSynced);
         }
+
         let namespace = &*bound.namespace;
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let pod = pods.get_opt(&bound.pod).await.map_err(unavailable)?;
@@ -103,6 +106,7 @@ impl PodAuthenticator {
             let replica_set = self.owner::<ReplicaSet>(namespace, &owner).await?;
             owner = bound_token::controller(&replica_set)?;
         }
+
         let kind = bound_token::workload_kind(&owner).ok_or(Rejection::NoWorkload)?;
         // Checked first, to save a request for unrelated pods.
         let fleet = bound_token::fleet(&self.declared.borrow(), namespace, kind, &owner.name)?;
@@ -112,6 +116,7 @@ impl PodAuthenticator {
             WorkloadKind::StatefulSet => self.owner::<StatefulSet>(namespace, &owner).await?,
         };
         bound_token::check_gateway(&fleet, bound, &workload)?;
+
         let fleet = FleetId::new(&fleet.namespace, &fleet.name);
         let agent = AgentIdentity::new(fleet, &bound.pod, &bound.uid).map_err(|_| Rejection::NoPod)?;
         Ok(agent.of_workload(Workload { kind, name: owner.name }))

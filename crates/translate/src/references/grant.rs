@@ -66,13 +66,13 @@ impl<'a> Referrer<'a> {
                 GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source) && spec.to.iter().any(is_target)
             )
         });
-        // An unknown field may restrict a grant.
-        let fix = match grants.min_by_key(|grant| grant.unknown.len()).map(|grant| (grant, grant.unknown.first())) {
-            Some((_, None)) => return Ok(()),
-            Some((grant, Some(field))) => {
-                format!("remove the unknown field {field} from ReferenceGrant {}", grant.metadata.key)
-            }
-            None => format!("create one in namespace {} from kind {own_kind} in namespace {namespace}", to.namespace),
+
+        // An unknown field may restrict a grant, so only a grant without any allows the reference.
+        let fix = if let Some(grant) = grants.min_by_key(|grant| grant.unknown.len()) {
+            let Some(field) = grant.unknown.first() else { return Ok(()) };
+            format!("remove the unknown field {field} from ReferenceGrant {}", grant.metadata.key)
+        } else {
+            format!("create one in namespace {} from kind {own_kind} in namespace {namespace}", to.namespace)
         };
         Err(format!("{NOT_GRANTED} to {kind} {to}; {fix}"))
     }

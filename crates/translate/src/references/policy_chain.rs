@@ -30,15 +30,17 @@ impl FleetPolicies {
             made.unwrap_or_else(|why| Some(Policy::disabled(origin, variant, &why)))
         };
         let lists = |variant, deny: &[_], allow: &[_]| {
-            let allow = (!allow.is_empty()).then(|| allow.to_vec());
+            let allow = if allow.is_empty() { None } else { Some(allow.to_vec()) };
             let body = PolicyBody { deny: deny.to_vec(), allow, ..PolicyBody::default() };
             make(variant, body, SharedResources::default())
         };
+
         let mut shared = SharedResources::default();
         let external = auth.map(|(server, auth)| {
             let pool = server.map(|server| fleet_pool(&mut shared, &origin.namespace, server, &settings.tenancy));
             ExternalAuth { pool, ..auth.clone() }
         });
+
         let rules = Vec::from_iter(deny_user_agents(&settings.blocked_user_agents));
         let user_agents = PolicyBody { rules, ..PolicyBody::default() };
         FleetPolicies {
@@ -132,6 +134,7 @@ impl<'a> PolicyChain<'a> {
                 global_auth = fleet.auth.as_ref();
             }
         }
+
         if self.outer_has_rules {
             all.extend(global_auth);
             all.extend(&self.outer);
@@ -140,6 +143,7 @@ impl<'a> PolicyChain<'a> {
             all.extend(global_auth);
         }
         all.extend(&self.inner);
+
         for policy in &all {
             shared.extend(&policy.shared);
         }

@@ -138,6 +138,53 @@ impl SubrequestTarget {
         Restriction { namespace: self.namespace.clone(), allow, tcp_ports: tenancy.tcp_ports.clone() }
     }
 
+    /// Checks the permission. Returns where the addresses of the pool come from, and the restriction that the proxy
+    /// checks them against unless all of them are allowed.
+    fn destination(
+        &self,
+        shared: &mut SharedResources,
+        tenancy: &Tenancy,
+    ) -> Result<(MemberSource, Option<Restriction>), String> {
+        let host = &self.server.host;
+        let is_service = means_service(host, &self.namespace, tenancy);
+        let resolved = dns_members(&self.server, is_service);
+        if tenancy.subrequest_targets.contains(host) {
+            return Ok((resolved, None));
+        }
+
+        let mut restriction = self.restriction(tenancy);
+        if is_service && let Some(ServiceTarget { name: service, grant, endpoints }) = &self.service {
+            if let Err(why) = grant
+                && !is_listed(service, tenancy)
+            {
+                return Err(format!("{why}, or ask the fleet owner to add {service} to {SETTING}"));
+            }
+            let Some((port, has_selector)) = *endpoints else { return Ok((resolved, Some(restriction))) };
+
+            let backend = BackendRef::new(service, Transport::Tcp, port);
+            let members = MemberSource::Set(backend.set_name());
+            shared.pools.insert(ServicePool { backend, is_plain: false }, ());
+
+            // Kubernetes selects only pods of the Service's namespace, but hand-written endpoints can be anywhere.
+            if has_selector {
+                return Ok((members, None));
+            }
+            restriction.namespace = service.namespace.to_string();
+            return Ok((members, Some(restriction)));
+        }
+
+        if let Ok(address) = host.parse::<IpAddr>()
+            && !config::address::is_public(address)
+            && !restriction.allow.iter().any(|network| network.addresses().contains(&address))
+        {
+            return Err(format!(
+                "{host} is not a public address; use the name of a Service, or ask the fleet owner to add {host} \
+                 to {SETTING}"
+            ));
+        }
+        Ok((resolved, Some(restriction)))
+    }
+
     /// Adds the pool to `shared`. If the target is not allowed, the error says what would allow it.
     pub(crate) fn pool(
         &self,
@@ -145,44 +192,15 @@ impl SubrequestTarget {
         tenancy: &Tenancy,
         unverified: bool,
     ) -> Result<PoolName, String> {
-        let host = &self.server.host;
-        let is_service = means_service(host, &self.namespace, tenancy);
-        let entries = &tenancy.subrequest_targets;
+        let (members, restriction) = self.destination(shared, tenancy)?;
         let name = self.server.pool_name(&self.namespace, unverified);
-        let mut members = dns_members(&self.server, is_service);
-        let mut restriction = Some(self.restriction(tenancy));
-        if entries.contains(host) {
-            restriction = None;
-        } else if is_service && let Some(ServiceTarget { name: service, grant, endpoints }) = &self.service {
-            if let (Err(why), false) = (grant, is_listed(service, tenancy)) {
-                return Err(format!("{why}, or ask the fleet owner to add {service} to {SETTING}"));
-            }
-            if let Some((port, has_selector)) = *endpoints {
-                let backend = BackendRef::new(service, Transport::Tcp, port);
-                members = MemberSource::Set(backend.set_name());
-                shared.pools.insert(ServicePool { backend, is_plain: false }, ());
-                // Kubernetes selects only pods of the Service's namespace, but hand-written endpoints can be anywhere.
-                if has_selector {
-                    restriction = None;
-                } else if let Some(restriction) = &mut restriction {
-                    restriction.namespace = service.namespace.to_string();
-                }
-            }
-        } else if let Ok(address) = host.parse::<IpAddr>() {
-            let mut allow = restriction.iter().flat_map(|it| &it.allow);
-            if !config::address::is_public(address) && !allow.any(|network| network.addresses().contains(&address)) {
-                return Err(format!(
-                    "{host} is not a public address; use the name of a Service, or ask the fleet owner to add {host} \
-                     to {SETTING}"
-                ));
-            }
-        }
-
         let Some(provider) = &self.provider else {
             shared.resource(pool::of_server(&name, &self.server, members, restriction, unverified));
             return Ok(name);
         };
+
         // The entries with a slash are Services and networks.
+        let entries = &tenancy.subrequest_targets;
         let trusted_hosts = entries.iter().filter(|entry| !entry.contains('/')).cloned().collect();
         let other_servers = Some(Box::new(OtherServers { trusted_hosts, restriction: self.restriction(tenancy) }));
         let body = pool::server_body(&self.server, members, restriction, unverified);

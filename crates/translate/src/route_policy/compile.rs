@@ -2,7 +2,7 @@
 
 use config::{
     AuthMethod, BasicAuth, Cors, ExternalAuth, Jwks, Jwt, JwtIssuer, LimitKey, Limits, PolicyBody, PolicyName, Rate,
-    ResponseHeader, Satisfy, Template, text,
+    ResponseHeader, Satisfy, Template, UrlTemplate, text,
 };
 
 use super::external_auth::{self, AuthPool};
@@ -27,6 +27,7 @@ use crate::references::route_policy::Compiled;
 const HEADERS_MAX: usize = 64;
 const TARGETS_MAX: usize = 16;
 const AUDIENCES_MAX: usize = 16;
+const RATES_MAX: usize = 4;
 pub(super) const ISSUERS_MAX: usize = 8;
 
 /// The contents of the Secrets and ConfigMaps that a policy refers to, and the pools of its Services.
@@ -78,42 +79,35 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         backend_address: _,
         backend_proxy_protocol: _,
     } = spec;
+
     each("spec.targetRefs", target_refs, TARGETS_MAX, target)?;
-    if allow_source_ranges.as_ref().is_some_and(Vec::is_empty) {
-        return invalid("spec.allowSourceRanges", "the list is empty; add a range, or remove it to allow all clients");
-    }
-    if basic_auth.is_some()
-        && jwt.as_ref().is_some_and(|jwt| jwt.cookie_name.is_none())
-        && *satisfy == PolicySatisfy::All
-    {
-        return invalid("spec.satisfy", "basicAuth and jwt both read Authorization; set satisfy to Any, or remove one");
-    }
+    check_access_control(spec)?;
+
+    // Everything that refers to no file or pool.
     let (rules, regex_bytes) = rules::compile(rule_specs)?;
     let allow = allow_source_ranges.as_deref();
-    // Everything that refers to no file or pool.
+    let has_claims = jwt.is_some() || oidc_spec.is_some();
     let common = PolicyBody {
         deny: networks("spec.denySourceRanges", deny_source_ranges)?,
         allow: allow.map(|ranges| networks("spec.allowSourceRanges", ranges)).transpose()?,
-        limits: limits_spec.as_ref().map(|spec| limits(spec, jwt.is_some() || oidc_spec.is_some())).transpose()?,
+        limits: limits_spec.as_ref().map(|spec| limits(spec, has_claims)).transpose()?,
         cors: cors_spec.as_ref().map(cors).transpose()?,
         rules,
         response_headers: response_headers(response_headers_spec)?,
         ..PolicyBody::default()
     };
-    let headers = request_headers("spec.requestHeaders", request_headers_spec, false)?;
-    let auth_request_headers = request_headers("spec.authRequestHeaders", auth_request_headers, true)?;
+
+    let headers = request_headers("spec.requestHeaders", request_headers_spec, HostHeader::Forbidden)?;
+    let auth_request_headers = request_headers("spec.authRequestHeaders", auth_request_headers, HostHeader::Allowed)?;
     let policy = (id.key().namespace.to_string(), id.key().name.to_string());
     let forwarding = ForwardSettings {
         policy,
         body_bytes: *max_body_bytes,
         values: forwarding::values(spec, files.error_backend.as_ref())?,
     };
-    let without_lists = PolicyBody { deny: Vec::new(), allow: None, rules: Vec::new(), ..common.clone() };
-    let has_http_settings = without_lists != PolicyBody::default()
-        || !headers.is_empty()
-        || max_body_bytes.is_some()
-        || forwarding.values.iter().any(|value| !matches!(value, Value::ProxyProtocol(_)));
+    let has_http_settings = has_http_settings(&common, &headers, &forwarding);
 
+    // The rest refers to files and pools, which the compiler collects.
     let namespace = &*id.key().namespace;
     let mut compiler = Compiler { namespace, files, shared: SharedResources::default(), servers: Vec::new() };
     let basic = basic_auth.as_ref().map(|basic| compiler.basic(&basic.realm)).transpose()?;
@@ -146,6 +140,32 @@ pub(super) fn compile(id: &ObjectId, spec: &RoutePolicySpec, files: &ReferencedF
         has_http_settings,
         regex_bytes,
     })
+}
+
+/// Rejects the access control that no request could pass.
+fn check_access_control(spec: &RoutePolicySpec) -> Parsed<()> {
+    if spec.allow_source_ranges.as_ref().is_some_and(Vec::is_empty) {
+        return invalid("spec.allowSourceRanges", "the list is empty; add a range, or remove it to allow all clients");
+    }
+
+    let jwt_reads_authorization = spec.jwt.as_ref().is_some_and(|jwt| jwt.cookie_name.is_none());
+    if spec.basic_auth.is_some() && jwt_reads_authorization && spec.satisfy == PolicySatisfy::All {
+        return invalid("spec.satisfy", "basicAuth and jwt both read Authorization; set satisfy to Any, or remove one");
+    }
+    Ok(())
+}
+
+/// Returns whether a policy has settings that apply only to HTTP, not counting its rules and authentication.
+fn has_http_settings(
+    common: &PolicyBody,
+    request_headers: &[(String, Template)],
+    forwarding: &ForwardSettings,
+) -> bool {
+    let without_lists = PolicyBody { deny: Vec::new(), allow: None, rules: Vec::new(), ..common.clone() };
+    without_lists != PolicyBody::default()
+        || !request_headers.is_empty()
+        || forwarding.body_bytes.is_some()
+        || forwarding.values.iter().any(|value| !matches!(value, Value::ProxyProtocol(_)))
 }
 
 fn target(at: &str, target: &PolicyTarget) -> Parsed<()> {
@@ -218,38 +238,40 @@ impl Compiler<'_> {
             "POST" => AuthMethod::Post,
             _ => return invalid("spec.externalAuth.method", "expected GET, HEAD or POST"),
         };
-        let signin = Some(&spec.signin_url).filter(|url| !url.is_empty()).map(|url| {
-            let url = field("spec.externalAuth.signinURL", values::redirect_url(url))?;
-            field("spec.externalAuth.signinRedirectParam", values::signin_url(url, &spec.signin_redirect_param))
-        });
         let names = &spec.response_headers;
+        let response_headers =
+            each("spec.externalAuth.responseHeaders", names, HEADERS_MAX, |at, name| header_name(at, name))?;
+
         Ok(ExternalAuth {
             pool: Some(pool),
             host: Some(server.host),
             target,
             method,
-            response_headers: each("spec.externalAuth.responseHeaders", names, HEADERS_MAX, |at, name| {
-                header_name(at, name)
-            })?,
-            signin: signin.transpose()?,
+            response_headers,
+            signin: signin_url(spec)?,
             always_set_cookie: spec.always_set_cookie,
             ..ExternalAuth::default()
         })
     }
 
     fn jwt(&mut self, spec: &PolicyJwt) -> Parsed<Jwt> {
-        let required = |at: &str, text: &String| non_empty(at, text);
+        // Checks only the length of the list.
         each("spec.jwt.additionalIssuers", &spec.additional_issuers, ISSUERS_MAX - 1, |_, _| Ok(()))?;
+
+        let required = |at: &str, text: &String| non_empty(at, text);
         let mut issuers: Vec<JwtIssuer> = Vec::new();
         for (at, one) in spec.issuers() {
             if one.audiences.is_empty() && !one.skip_audience_check {
                 let why = "at least one is required; to accept tokens for other services too, set skipAudienceCheck";
                 return invalid(&format!("{at}.audiences"), why);
-            } else if !one.audiences.is_empty() && one.skip_audience_check {
+            }
+            if !one.audiences.is_empty() && one.skip_audience_check {
                 return invalid(&format!("{at}.skipAudienceCheck"), "audiences is set too; remove one of them");
-            } else if issuers.iter().any(|earlier| earlier.issuer == one.issuer) {
+            }
+            if issuers.iter().any(|earlier| earlier.issuer == one.issuer) {
                 return invalid(&format!("{at}.issuer"), "the issuer is listed twice; merge the audiences");
             }
+
             let file = self.files.keys.get(issuers.len()).and_then(Option::as_ref);
             issuers.push(JwtIssuer {
                 issuer: required(&format!("{at}.issuer"), &one.issuer)?,
@@ -258,6 +280,8 @@ impl Compiler<'_> {
                 keys: self.keys(&format!("{at}.jwks"), &one.jwks, file)?,
             });
         }
+
+        // `PolicyJwt::issuers` always starts with the issuer in `spec.jwt` itself.
         let JwtIssuer { issuer, audiences, skip_audience_check, keys } = issuers.remove(0);
         Ok(Jwt {
             issuer,
@@ -275,9 +299,12 @@ impl Compiler<'_> {
         let PolicyJwks { url, config_map_name, secret_name } = spec;
         if [url, config_map_name, secret_name].iter().filter(|text| !text.is_empty()).count() != 1 {
             return invalid(at, "set exactly one of url, configMapName and secretName");
-        } else if url.is_empty() {
+        }
+        if url.is_empty() {
             return Ok(Jwks::File(self.file(file)));
-        } else if url.contains('$') {
+        }
+
+        if url.contains('$') {
             return invalid(&format!("{at}.url"), "variables are not allowed; write %24 for a dollar sign");
         }
         let (pool, server, target) = self.server(&format!("{at}.url"), url)?;
@@ -287,33 +314,35 @@ impl Compiler<'_> {
     }
 }
 
+fn signin_url(spec: &PolicyExternalAuth) -> Parsed<Option<UrlTemplate>> {
+    if spec.signin_url.is_empty() {
+        return Ok(None);
+    }
+    let url = field("spec.externalAuth.signinURL", values::redirect_url(&spec.signin_url))?;
+    field("spec.externalAuth.signinRedirectParam", values::signin_url(url, &spec.signin_redirect_param)).map(Some)
+}
+
 fn limits(spec: &PolicyLimits, has_claims: bool) -> Parsed<Limits> {
-    let rates = each("spec.limits.rates", &spec.rates, 4, |at, rate| {
+    let rates = each("spec.limits.rates", &spec.rates, RATES_MAX, |at, rate| {
         match (rate.requests, rate.period_seconds.unwrap_or(1)) {
             (0, _) | (_, 0) => invalid(at, "requests and periodSeconds must be at least 1"),
             (requests, seconds) => Ok(Rate { requests, seconds, burst: rate.burst }),
         }
     })?;
+
     let status = spec.status_code.unwrap_or(429);
     if spec.concurrent == Some(0) || (rates.is_empty() && spec.concurrent.is_none()) {
         return invalid("spec.limits", "set rates, or concurrent to at least 1");
-    } else if spec.fleet_wide && rates.is_empty() {
+    }
+    if spec.fleet_wide && rates.is_empty() {
         return invalid("spec.limits.fleetWide", "applies only to rates; set rates, or remove it");
-    } else if !(400..=599).contains(&status) {
+    }
+    if !(400..=599).contains(&status) {
         return invalid("spec.limits.statusCode", format!("{status} is not a status from 400 to 599"));
     }
+
     let exempt = networks("spec.limits.exemptSourceRanges", &spec.exempt_source_ranges)?;
-    let key = match (&spec.by_header, &spec.by_claim) {
-        (None, None) if spec.all_clients => Some(LimitKey::AllClients),
-        (None, None) => None,
-        _ if spec.all_clients => {
-            return invalid("spec.limits.allClients", "byHeader or byClaim is set too; remove one");
-        }
-        (Some(name), None) => Some(LimitKey::Header(read_header_name("spec.limits.byHeader", name)?)),
-        (None, Some(name)) if has_claims => Some(LimitKey::Claim(claim_name("spec.limits.byClaim", name)?)),
-        (None, Some(_)) => return invalid("spec.limits.byClaim", "set jwt or oidc in the same policy"),
-        (Some(_), Some(_)) => return invalid("spec.limits", "set at most one of byHeader and byClaim"),
-    };
+    let key = limit_key(spec, has_claims)?;
     Ok(Limits {
         rates,
         concurrent: spec.concurrent,
@@ -325,24 +354,47 @@ fn limits(spec: &PolicyLimits, has_claims: bool) -> Parsed<Limits> {
     })
 }
 
+/// Returns what requests are counted by, or `None` for the client address.
+fn limit_key(spec: &PolicyLimits, has_claims: bool) -> Parsed<Option<LimitKey>> {
+    let key = match (&spec.by_header, &spec.by_claim) {
+        (None, None) if spec.all_clients => Some(LimitKey::AllClients),
+        (None, None) => None,
+        _ if spec.all_clients => {
+            return invalid("spec.limits.allClients", "byHeader or byClaim is set too; remove one");
+        }
+        (Some(name), None) => Some(LimitKey::Header(read_header_name("spec.limits.byHeader", name)?)),
+        (None, Some(name)) if has_claims => Some(LimitKey::Claim(claim_name("spec.limits.byClaim", name)?)),
+        (None, Some(_)) => return invalid("spec.limits.byClaim", "set jwt or oidc in the same policy"),
+        (Some(_), Some(_)) => return invalid("spec.limits", "set at most one of byHeader and byClaim"),
+    };
+    Ok(key)
+}
+
 fn cors(spec: &PolicyCors) -> Parsed<Cors> {
     let expose = field("spec.cors.exposeHeaders", values::tokens(&spec.expose_headers))?;
     Ok(Cors {
         origins: field("spec.cors.allowOrigins", values::origins(&spec.allow_origins))?,
         methods: field("spec.cors.allowMethods", values::tokens(&spec.allow_methods))?,
         headers: field("spec.cors.allowHeaders", values::tokens(&spec.allow_headers))?,
-        expose: Some(expose).filter(|names| !names.is_empty()),
+        expose: if expose.is_empty() { None } else { Some(expose) },
         credentials: spec.allow_credentials,
         max_age: spec.max_age.unwrap_or(5),
         gateway_api: true,
     })
 }
 
+/// Whether a list of request headers may set `Host`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HostHeader {
+    Allowed,
+    Forbidden,
+}
+
 /// Returns each name once. An empty value removes the header, and `set` takes precedence over `remove`.
-fn request_headers(at: &str, spec: &PolicyRequestHeaders, may_set_host: bool) -> Parsed<Vec<(String, Template)>> {
+fn request_headers(at: &str, spec: &PolicyRequestHeaders, host: HostHeader) -> Parsed<Vec<(String, Template)>> {
     let mut headers: Vec<(String, Template)> = Vec::new();
     each(&format!("{at}.set"), &spec.set, HEADERS_MAX, |at, header| {
-        let name = if may_set_host && header.name.eq_ignore_ascii_case("host") {
+        let name = if host == HostHeader::Allowed && header.name.eq_ignore_ascii_case("host") {
             "host".to_owned()
         } else {
             header_name(&format!("{at}.name"), &header.name)?
@@ -353,6 +405,7 @@ fn request_headers(at: &str, spec: &PolicyRequestHeaders, may_set_host: bool) ->
         headers.push((name, field(&format!("{at}.value"), values::header_value(&header.value))?));
         Ok(())
     })?;
+
     for name in each(&format!("{at}.remove"), &spec.remove, HEADERS_MAX, |at, name| header_name(at, name))? {
         if headers.iter().all(|(other, _)| *other != name) {
             headers.push((name, Template::default()));
@@ -366,6 +419,7 @@ fn response_headers(spec: &PolicyResponseHeaders) -> Parsed<Vec<ResponseHeader>>
         let name = header_name(at, name)?;
         Ok(ResponseHeader { name, value: Template::default(), append: false, only_on_success: false })
     })?;
+
     for (at, list, append) in
         [("spec.responseHeaders.set", &spec.set, false), ("spec.responseHeaders.add", &spec.add, true)]
     {

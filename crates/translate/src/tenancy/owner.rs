@@ -110,10 +110,12 @@ pub(crate) fn candidates<'a>(
     for oldest in ingresses.into_iter().flat_map(HostClaims::oldest_of_each_namespace) {
         all.push(Candidate { namespace: &oldest.source.namespace, claim: Claim::of_ingress(oldest), listener: None });
     }
+
     for claims in ports {
         for (claim, id, _) in claims.listeners() {
             all.push(Candidate { namespace: id.namespace(), claim: claim.clone(), listener: Some(id) });
         }
+
         // The routes of the catch-all have rows of their own.
         if host.is_any() {
             continue;
@@ -150,18 +152,15 @@ pub(crate) fn decide(
     is_allowed: &dyn Fn(&str) -> bool,
 ) -> Ownership {
     let is_assigned = matches!(assignment, Assignment::To(_));
-    // A released row must not take back a name that the wildcard of another namespace serves now.
-    let is_overtaken = |row: &Row| {
-        let mut holders = wildcards.iter().filter_map(|wildcard| wildcard.row);
-        row.is_released && holders.any(|holder| !holder.is_released && holder.namespace != row.namespace)
-    };
-    let holder = row.filter(|row| !is_overtaken(row)).map(|row| &*row.namespace);
+    let holder = row.filter(|row| !is_overtaken(row, wildcards)).map(|row| &*row.namespace);
     candidates.retain(|candidate| is_allowed(candidate.namespace));
+
     let may_win = |one: &&Candidate<'_>| is_assigned || holder == Some(one.namespace) || !is_covered(one, wildcards);
-    // An explicit claim takes the catch-all from a default backend that only implies it.
+    // The smallest key wins. An explicit claim takes the catch-all from a default backend that only implies it.
     let winner = candidates.iter().filter(may_win).min_by_key(|one| {
+        let is_holder = holder == Some(one.namespace);
         let is_for_listener = one.namespace != one.claim.namespace();
-        (one.claim.weak, holder != Some(one.namespace), &one.claim, !is_for_listener)
+        (one.claim.weak, !is_holder, &one.claim, !is_for_listener)
     });
     let Some(winner) = winner else {
         return Err(match (assignment, wildcards.first()) {
@@ -170,6 +169,7 @@ pub(crate) fn decide(
             _ => Conflict::Unassigned(host.clone()),
         });
     };
+
     // A Gateway that has the name only for the routes of one namespace leaves it to a ListenerSet of that namespace.
     let is_only_user = |set: &&Candidate<'_>| {
         let mut own = candidates.iter().filter(|one| one.namespace == winner.namespace);
@@ -178,6 +178,19 @@ pub(crate) fn decide(
             && own.all(|one| one.claim.namespace() == set.namespace)
     };
     let winner = candidates.iter().filter(is_only_user).find(may_win).unwrap_or(winner);
+
+    Ok(owner_of(winner, &candidates, is_assigned))
+}
+
+/// Returns whether a row was released and the wildcard of another namespace serves its name now. Such a row must not
+/// take the name back.
+fn is_overtaken(row: &Row, wildcards: &[Wildcard<'_>]) -> bool {
+    let mut holders = wildcards.iter().filter_map(|wildcard| wildcard.row);
+    row.is_released && holders.any(|holder| !holder.is_released && holder.namespace != row.namespace)
+}
+
+/// Combines all candidates of the winner's namespace.
+fn owner_of(winner: &Candidate<'_>, candidates: &[Candidate<'_>], is_assigned: bool) -> Owner {
     let mut owner = Owner {
         namespace: winner.namespace.into(),
         claim: winner.claim.clone(),
@@ -185,10 +198,12 @@ pub(crate) fn decide(
         trusted: SmallSet::default(),
         gateways: SmallSet::default(),
     };
+
     for Candidate { claim, listener, .. } in candidates.iter().filter(|one| one.namespace == winner.namespace) {
         if *claim < owner.claim {
             owner.claim = claim.clone();
         }
+
         let Some(listener) = listener else { continue };
         for namespace in [listener.namespace(), &listener.gateway.namespace] {
             if namespace != winner.namespace {
@@ -199,7 +214,7 @@ pub(crate) fn decide(
             owner.gateways.insert(listener.gateway.clone(), ());
         }
     }
-    Ok(owner)
+    owner
 }
 
 /// Returns whether a wildcard of another namespace was there first, with none of its own in between.

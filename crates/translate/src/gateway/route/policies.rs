@@ -47,21 +47,25 @@ type ListenerKey<'a> = (&'a FleetName, ListenerName, &'a Domain);
 
 impl<'a> ListenerPolicies<'a> {
     pub(super) fn new(view: &'a dyn PolicyView, route: &'a Route) -> ListenerPolicies<'a> {
+        // One list for each level: fleet, Gateway, ListenerSet and listener.
         let mut levels: BTreeMap<_, [Vec<(Level, &'a RoutePolicy)>; 4]> = BTreeMap::new();
-        let mut missing = BTreeMap::new();
+        let mut errors = BTreeMap::new();
         for attachment in &route.attachments {
             let gateway = ObjectId::new(ObjectKind::Gateway, attachment.gateway.clone());
             for site in attachment.sites.iter().flatten() {
                 let Some((fleet, port)) = attachment.fleet.as_ref().zip(site.port) else { continue };
                 let key = (fleet, port, &site.host);
-                for name in
-                    view.gateway_fleet(fleet).into_iter().flat_map(|fleet| route.required_on(&fleet.tenancy, site))
-                {
-                    match view.route_policy(&name) {
-                        Some(policy) => levels.entry(key).or_default()[0].push((Level::Fleet, policy)),
-                        None => drop(missing.insert(key, Err(required_policies::missing(&name)))),
+
+                let required =
+                    view.gateway_fleet(fleet).into_iter().flat_map(|fleet| route.required_on(&fleet.tenancy, site));
+                for name in required {
+                    if let Some(policy) = view.route_policy(&name) {
+                        levels.entry(key).or_default()[0].push((Level::Fleet, policy));
+                    } else {
+                        errors.insert(key, Err(required_policies::missing(&name)));
                     }
                 }
+
                 let parent = &site.listener.parent;
                 let own = [
                     (Level::Gateway, attached(view, &gateway, None)),
@@ -76,15 +80,18 @@ impl<'a> ListenerPolicies<'a> {
                 }
             }
         }
+
         let lists = levels.into_iter().map(|(key, levels)| (key, unique(levels.into_iter().flatten())));
         let lists: BTreeMap<_, _> = lists.collect();
         let names =
             lists.values().map(|list| list.iter().map(|(level, policy)| (level, &policy.key)).collect::<Vec<_>>());
         if names.collect::<BTreeSet<_>>().len() > LISTS_MAX {
             let why = format!("the route's listeners have more than {LISTS_MAX} different sets of policies; split it");
-            missing.extend(lists.keys().map(|key| (*key, Err(why.clone()))));
+            errors.extend(lists.keys().map(|key| (*key, Err(why.clone()))));
         }
-        ListenerPolicies(lists.into_iter().map(|(key, list)| (key, Ok(list))).chain(missing).collect())
+
+        // The errors come last, so that each replaces the list of its listener.
+        ListenerPolicies(lists.into_iter().map(|(key, list)| (key, Ok(list))).chain(errors).collect())
     }
 
     pub(super) fn of(&self, fleet: Option<&'a FleetName>, site: Option<&'a Site>) -> Inherited<'a> {
@@ -157,6 +164,7 @@ impl<'a> PolicyContext<'a> {
     ) -> Result<Vec<BoundPolicy<'a>>, Problem> {
         let invalid = |field: &str, why: String| Problem::new("PolicyInvalid", field, why);
         let inherited = self.inherited.map_err(|why| invalid(field, why.to_owned()))?;
+
         let mut all: Vec<_> = inherited.iter().map(|(level, policy)| (field, *policy, *level)).collect();
         let of_rule = rule_name.map_or(&[][..], |name| attached(self.view, self.route, Some(name)));
         all.extend(attached(self.view, self.route, None).iter().map(|policy| (field, &**policy, Level::Route)));
@@ -166,15 +174,19 @@ impl<'a> PolicyContext<'a> {
             let policy = self.view.route_policy(key).ok_or_else(|| Problem::new("PolicyNotFound", field, why()))?;
             all.push((field, policy, Level::Filter));
         }
+
+        // A policy that applies twice keeps its first position, and takes its most specific level.
         let no_fleet = Tenancy::default();
         let mut bound: Vec<BoundPolicy<'a>> = Vec::new();
         for (field, policy, level) in all {
             if let Some(earlier) = bound.iter_mut().find(|earlier| *earlier.key == policy.key) {
                 earlier.level = level;
                 continue;
-            } else if bound.len() == POLICIES_MAX {
+            }
+            if bound.len() == POLICIES_MAX {
                 return Err(invalid(field, format!("more than {POLICIES_MAX} policies apply; remove some")));
             }
+
             let tenancy = self.fleet.map_or(&no_fleet, |fleet| &fleet.tenancy);
             let compiled = policy.bind(&self.route.key().namespace, tenancy).map_err(|why| invalid(field, why))?;
             bound.push(BoundPolicy { key: &policy.key, compiled, is_inherited: level < Level::Route, level });
