@@ -33,6 +33,7 @@ pub(super) fn plan(
     if tree.current_root() != transfer.base_root {
         return Err(TransferError::BaseLost);
     }
+
     let mut puts = std::mem::take(&mut transfer.puts);
     let included: BTreeSet<Digest> = transfer.blobs.iter().map(|(digest, _)| *digest).collect();
     let mut missing = BTreeSet::new();
@@ -43,6 +44,7 @@ pub(super) fn plan(
     if !missing.is_empty() {
         return Err(TransferError::SecretsMissing(missing.into_iter().collect()));
     }
+
     let removed = transfer.removes.drain(..).filter(|key| tree.get(key).is_some());
     // Remove absent resources from the journal unless the transfer puts them again.
     let removed = removed.chain(absent.packed().map(|resource| resource.key().to_key()));
@@ -50,6 +52,7 @@ pub(super) fn plan(
     if puts.root_over(tree, &removes) != transfer.root {
         return Err(TransferError::BaseLost);
     }
+
     puts.retain(|put| tree.same_key(put).or_else(|| absent.same_key(put)) != Some(put));
     Ok(Changes { puts, removes })
 }

@@ -102,8 +102,12 @@ impl DeletionGuard {
         let due = self.guards.iter().filter(|(_, guard)| guard.list_again_at().is_some_and(|at| at <= now_ms));
         let mut due: Vec<_> = due.map(|(part, _)| *part).filter(|part| !self.relisting.contains(part)).collect();
         self.relisting.extend(&due);
-        if due.iter().any(|part| self.guards.get(part).is_some_and(|guard| guard.empty_since().is_some())) {
-            due.extend(self.guards.contains_key(CLUSTER_ID_KIND).then_some(CLUSTER_ID_KIND));
+
+        // An empty kind is accepted only if the cluster is still the same, so Namespaces are listed with it.
+        let has_empty_part =
+            due.iter().any(|part| self.guards.get(part).is_some_and(|guard| guard.empty_since().is_some()));
+        if has_empty_part && self.guards.contains_key(CLUSTER_ID_KIND) {
+            due.push(CLUSTER_ID_KIND);
         }
         due
     }
@@ -142,26 +146,37 @@ impl DeletionGuard {
         self.relisting.remove(part);
         let Listing { changes, objects, missing } = listing;
         self.track_cluster_id(part, &changes);
+
+        // The cluster's identity counts only if it was read after this part became empty.
         let since_ms = self.guards.get(part).and_then(KindGuard::empty_since);
         let known = since_ms.is_some_and(|since_ms| self.namespaces_listed_ms > since_ms) && self.can_trust(part);
-        let mut passed = self.guards.get_mut(part).map_or_else(Vec::new, |guard| {
+        let mut passed = Vec::new();
+        if let Some(guard) = self.guards.get_mut(part) {
             guard.set_excluded(&self.excluded);
-            guard.listed(now_ms, changes, objects, missing, known)
-        });
+            passed = guard.listed(now_ms, changes, objects, missing, known);
+        }
+
         if part == CLUSTER_ID_KIND {
             self.namespaces_listed_ms = now_ms;
-            let saved_cluster_id = self.saved_cluster_id.take();
-            if saved_cluster_id.is_some() && saved_cluster_id.as_deref() == self.cluster_id() {
-                passed.extend(self.guards.values_mut().flat_map(KindGuard::set_same_cluster));
-            }
-            // Release the kinds that were waiting for the cluster's identity.
-            let repeated = self.guards.iter().filter(|(_, guard)| guard.is_repeated()).map(|(part, _)| *part);
-            let trusted: Vec<_> = repeated.filter(|part| self.can_trust(part)).collect();
-            for part in trusted {
-                passed.extend(self.guards.get_mut(part).map(KindGuard::confirm).unwrap_or_default());
-            }
+            passed.extend(self.release_for_cluster_id());
         }
         self.buffer_until_open(passed)
+    }
+
+    /// Returns the changes of the kinds that were waiting for the cluster's identity, after Namespaces were listed.
+    fn release_for_cluster_id(&mut self) -> Vec<Change> {
+        let mut passed = Vec::new();
+        let saved_cluster_id = self.saved_cluster_id.take();
+        if saved_cluster_id.is_some() && saved_cluster_id.as_deref() == self.cluster_id() {
+            passed.extend(self.guards.values_mut().flat_map(KindGuard::set_same_cluster));
+        }
+
+        let repeated = self.guards.iter().filter(|(_, guard)| guard.is_repeated()).map(|(part, _)| *part);
+        let trusted: Vec<_> = repeated.filter(|part| self.can_trust(part)).collect();
+        for part in trusted {
+            passed.extend(self.guards.get_mut(part).map(KindGuard::confirm).unwrap_or_default());
+        }
+        passed
     }
 
     /// Approves all paused changes and returns them.

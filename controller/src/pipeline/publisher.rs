@@ -96,54 +96,16 @@ impl Publisher {
     pub fn publish_timed(&self, mut delta: Delta, mut timer: Option<&mut BatchTimer<'_>>) {
         let certificates = certificates::changed(&delta);
         let bundles = revocation_lists::added(&delta);
+
+        // ACKs need this lock, so none is recorded before its publication.
         self.report.update(|report| {
             report.set_revocation_lists(&delta, bundles);
+            let updates = self.publish_to_fleets(report, &mut delta, timer.as_deref_mut());
 
-            // ACKs need this lock, so none is recorded before its publication.
-            let mut publications = Vec::new();
-            for (name, fleet_delta) in std::mem::take(&mut delta.fleets) {
-                if fleet_delta.ended {
-                    self.remove_fleet(report, &name);
-                    continue;
-                }
-                let fleet = self.fleets.get(&name).unwrap_or_else(|| {
-                    tracing::info!(fleet = %name, "fleet added");
-                    let fleet = self.fleets.create(&name);
-                    report.add_fleet(&name, fleet.with(|fleet| fleet.version()));
-                    if let Some((_, agents)) = self.expected.get().filter(|(fleet, _)| *fleet == name) {
-                        report.set_expected_pods(&name, agents.clone(), self.report.now_us());
-                    }
-                    fleet
-                });
-                let puts = fleet_delta.puts.iter().map(|resource| resource.id.clone());
-                // A first publication changes all objects, which are then not looked up by their resources.
-                let is_first = !fleet.with(|fleet| fleet.is_published());
-                let ids: Option<Vec<ResourceId>> =
-                    (!is_first).then(|| puts.chain(fleet_delta.removes.iter().cloned()).collect());
-                let moved = |to| timer.iter_mut().for_each(|timer| timer.published(&name, to));
-                let publication = self.publish_to(&fleet, convert::change(fleet_delta), moved);
-                publications.push((name, ids, publication));
-            }
             let redrafted = report.translated(&delta);
-            let mut users = publications.iter().any(|(_, ids, _)| ids.is_none()).then(|| users_by_fleet(&delta));
-            for (name, ids, publication) in publications {
-                let has_moved = report.proxies().fleets().get(&name).is_some_and(|fleet| {
-                    (fleet.version, fleet.member_version)
-                        != (publication.published.version, publication.published.member_version)
-                });
-                let age_us = if has_moved && ids.is_some() { timer.as_deref().map(BatchTimer::age_us) } else { None };
-                let objects = match ids {
-                    Some(ids) => report.objects().objects_of(&name, &ids),
-                    None => {
-                        users.as_mut().and_then(|users| users.remove(&name)).into_iter().flatten().cloned().collect()
-                    }
-                };
-                record(report, &name, publication, objects);
-                if let Some(age_us) = age_us {
-                    report.time_change(&name, self.report.now_us().saturating_sub(age_us));
-                }
-            }
+            self.record_updates(report, &delta, updates, timer.as_deref());
             report.redrafted(&delta, redrafted);
+
             for (gateway, draft) in delta.drafts.iter().filter(|(object, _)| object.kind() == ObjectKind::Gateway) {
                 let infrastructure = draft.as_deref().and_then(infrastructure_of);
                 self.fleets.set_infrastructure(gateway.key(), infrastructure.map(Arc::as_ref));
@@ -152,11 +114,91 @@ impl Publisher {
                 self.finish_initial_sync(report);
             }
         });
+
         // Parse certificates outside the lock, after the sessions were woken.
         let dates: Vec<_> =
             certificates.into_iter().map(|(key, put)| (key, put.as_ref().and_then(Validity::of))).collect();
         if !dates.is_empty() {
             self.report.update(|report| report.set_certificates(dates, Timestamp::now().as_second()));
+        }
+    }
+
+    /// Takes the change of each fleet out of `delta` and publishes it. Adds and removes fleets as needed.
+    fn publish_to_fleets(
+        &self,
+        report: &mut Report,
+        delta: &mut Delta,
+        mut timer: Option<&mut BatchTimer<'_>>,
+    ) -> Vec<FleetUpdate> {
+        let mut updates = Vec::new();
+        for (name, fleet_delta) in std::mem::take(&mut delta.fleets) {
+            if fleet_delta.ended {
+                self.remove_fleet(report, &name);
+                continue;
+            }
+
+            let fleet = self.fleets.get(&name).unwrap_or_else(|| {
+                tracing::info!(fleet = %name, "fleet added");
+                let fleet = self.fleets.create(&name);
+                self.report_new_fleet(report, &name, &fleet);
+                fleet
+            });
+            let resources = if fleet.with(|fleet| fleet.is_published()) {
+                let puts = fleet_delta.puts.iter().map(|resource| resource.id.clone());
+                ChangedResources::Only(puts.chain(fleet_delta.removes.iter().cloned()).collect())
+            } else {
+                ChangedResources::All
+            };
+
+            let moved = |to| {
+                if let Some(timer) = &mut timer {
+                    timer.published(&name, to);
+                }
+            };
+            let publication = self.publish_to(&fleet, convert::change(fleet_delta), moved);
+            updates.push(FleetUpdate { name, resources, publication });
+        }
+        updates
+    }
+
+    fn report_new_fleet(&self, report: &mut Report, name: &FleetName, fleet: &SharedFleet) {
+        report.add_fleet(name, fleet.with(|fleet| fleet.version()));
+        if let Some((expected_fleet, agents)) = self.expected.get()
+            && expected_fleet == name
+        {
+            report.set_expected_pods(name, agents.clone(), self.report.now_us());
+        }
+    }
+
+    /// Records each publication with the objects that it affects. The report must already have the drafts of `delta`.
+    fn record_updates(
+        &self,
+        report: &mut Report,
+        delta: &Delta,
+        updates: Vec<FleetUpdate>,
+        timer: Option<&BatchTimer<'_>>,
+    ) {
+        let has_new_fleet = updates.iter().any(|update| matches!(update.resources, ChangedResources::All));
+        let mut users = if has_new_fleet { users_by_fleet(delta) } else { BTreeMap::new() };
+
+        for FleetUpdate { name, resources, publication } in updates {
+            let ChangedResources::Only(ids) = resources else {
+                let objects = users.remove(&name).into_iter().flatten().cloned().collect();
+                record(report, &name, publication, objects);
+                continue;
+            };
+
+            let Published { version, member_version, .. } = &publication.published;
+            let before = report.proxies().fleets().get(&name);
+            let has_moved =
+                before.is_some_and(|fleet| fleet.version != *version || fleet.member_version != *member_version);
+            let age_us = if has_moved { timer.map(BatchTimer::age_us) } else { None };
+
+            let objects = report.objects().objects_of(&name, &ids);
+            record(report, &name, publication, objects);
+            if let Some(age_us) = age_us {
+                report.time_change(&name, self.report.now_us().saturating_sub(age_us));
+            }
         }
     }
 
@@ -188,9 +230,11 @@ impl Publisher {
             // Only quarantined resources are looked up by key, and a new fleet has none.
             let keys = change.puts.iter().map(|item| &item.key).chain(&change.removes);
             let touched = if fleet.is_published() { keys.cloned().collect() } else { Vec::new() };
+
             quarantine::disable_in(&mut change, fleet);
             // Avoid decoding bodies unless something is quarantined.
             let quarantined = if fleet.quarantines() { quarantine::origins(&change) } else { BTreeMap::new() };
+
             let lanes = |fleet: &Fleet| {
                 [Position::Configuration(fleet.version()), Position::Members(fleet.members().version())]
             };
@@ -210,10 +254,12 @@ impl Publisher {
             if fleet.with(|fleet| fleet.is_ended()) || change.puts.is_empty() && change.removes.is_empty() {
                 return false;
             }
+
             let keys: Vec<String> = change.puts.iter().map(|item| item.key.to_string()).collect();
             tracing::error!(
                 fleet = %name, resources = keys.join(" "), "quarantined resources that crashed a proxy"
             );
+
             record(report, name, self.publish_to(&fleet, change, |_| ()), BTreeSet::new());
             report.mark_users_dirty(name, &keys);
             if let Some(fleet) = report.fleet_mut(name) {
@@ -235,6 +281,19 @@ fn users_by_fleet(delta: &Delta) -> BTreeMap<&FleetName, Vec<&ObjectId>> {
     users
 }
 
+/// What a delta has changed in one fleet.
+struct FleetUpdate {
+    name: FleetName,
+    resources: ChangedResources,
+    publication: Publication,
+}
+
+enum ChangedResources {
+    /// A first publication changes all objects, which are then not looked up by their resources.
+    All,
+    Only(Vec<ResourceId>),
+}
+
 /// A publication that is not yet recorded in the report.
 struct Publication {
     at_us: u64,
@@ -248,6 +307,7 @@ fn record(report: &mut Report, name: &FleetName, publication: Publication, objec
     if !published.missing_secrets.is_empty() {
         tracing::error!(fleet = %name, secrets = ?published.missing_secrets, "resources reference missing secrets");
     }
+
     // The fleet exists, because deleting it needs this lock.
     let Some(fleet) = report.fleet_mut(name) else { return };
     if !fleet.quarantined.is_empty() {
@@ -258,6 +318,7 @@ fn record(report: &mut Report, name: &FleetName, publication: Publication, objec
     fleet.quarantined.extend(quarantined);
     let FleetReport { quarantined, crashed_on, .. } = fleet;
     crashed_on.retain(|resource, _| quarantined.contains_key(resource));
+
     report.published(name, &published, at_us, objects);
     tracing::debug!(fleet = %name, version = %published.version, root = %published.root.short(), "published");
 }

@@ -120,6 +120,7 @@ impl Safeguards {
         if !self.status.fleets.is_published() {
             self.definitions.complete_initial_sync(changes);
         }
+
         if self.needs_review && now_ms >= self.next_review_ms {
             self.needs_review = false;
             self.next_review_ms = now_ms + REVIEW_MS;
@@ -131,8 +132,10 @@ impl Safeguards {
             self.next_shares_ms = now_ms + SHARES_MS;
             self.is_dirty = true;
         }
+
         self.rollouts.filter(changes, &self.status);
         changes.extend(self.rollouts.step(now_ms, &self.status));
+
         for kind in changes.iter().filter_map(Change::object_id).map(|id| id.kind()) {
             self.is_dirty |= matches!(kind, ObjectKind::IngressClass | ObjectKind::GatewayClass);
             self.needs_review |= kind != ObjectKind::EndpointSlice && self.definitions.has_classes();
@@ -143,12 +146,15 @@ impl Safeguards {
     pub fn published(&mut self, engine: &Engine) {
         self.has_new_shares = self.shares != engine.cluster().fleet_shares.waiting;
         let has_rollouts = self.rollouts.published(&self.status);
-        if !std::mem::take(&mut self.is_dirty) && !has_rollouts {
+        let was_dirty = std::mem::take(&mut self.is_dirty);
+        if !was_dirty && !has_rollouts {
             return;
         }
+
         let unconfirmed = self.definitions.unconfirmed();
         let awaits_leader = unconfirmed.is_some() || self.rollouts.awaits_leader();
         self.status.report.update(|report| report.set_unconfirmed(unconfirmed, self.status.report.now()));
+
         // Anybody who may create a ProxyFleet could otherwise fill the store.
         let declared = Arc::clone(&self.status.fleets.declared().borrow());
         let fleets = self.rollouts.last_good().filter(|(name, _)| declared.get(name).is_some_and(|it| it.consented));

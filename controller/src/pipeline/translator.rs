@@ -118,6 +118,7 @@ impl Translator {
         let filter = |change| self.quarantine.filter(change, settings, backs_off);
         let mut applied: Vec<_> = changes.into_iter().map(filter).collect();
         self.quarantine.prune();
+
         let before = self.has_started.then(|| self.before(&applied));
         let deltas = if !self.has_started && self.restarted.is_some() {
             tracing::warn!("the previous process ended during translation; translating one object at a time");
@@ -129,6 +130,7 @@ impl Translator {
             vec![self.recover(before, &mut applied)]
         };
         self.has_started = true;
+
         let faults = applied.iter().filter_map(Change::object_id).filter(|id| self.quarantine.contains(id)).collect();
         Outcome { deltas, applied, faults }
     }
@@ -154,6 +156,7 @@ impl Translator {
             [Change::Put(object)] if !is_low_on_memory() => Some(self.quarantine.entry_for(object, 1)),
             _ => None,
         };
+
         self.step_file.set(Some(&Step { entry }));
         self.watchdog.arm(limit.unwrap_or_else(|| watchdog::limit(self.cluster(), &changes)));
         self.set_time();
@@ -162,6 +165,7 @@ impl Translator {
             crate::poison::trigger(&changes);
             self.engine.apply(changes)
         }));
+
         self.watchdog.disarm();
         self.step_file.set(None);
         delta.ok()
@@ -175,6 +179,7 @@ impl Translator {
         let mut state = ClusterState::new(failed.settings().clone());
         let shares = failed.fleet_shares.waiting.clone();
         let mut kept = failed.kept_certificates.clone();
+
         let mut published = None;
         if let Some(before) = before {
             let untouched = failed.iter().filter(|object| !before.contains_key(&object.id()));
@@ -190,6 +195,7 @@ impl Translator {
             self.engine.apply(objects);
             published = Some(self.engine.translation());
         }
+
         for change in changes.iter() {
             state.apply(change);
             // The step may have failed before it saw that a Secret was deleted or repaired.
@@ -203,11 +209,13 @@ impl Translator {
             state.apply(&replacement);
             changes.push(replacement);
         }
+
         // The search has given hosts to whichever object it added first.
         self.engine = Engine::new(state.settings().clone());
         self.restore_owner_table(&owners);
         self.engine.restore_fleet_shares(shares);
         self.engine.restore_kept_certificates(kept);
+
         // Each object has kept its limit. If all together take long, another restart would not help.
         let Some(whole) = self.attempt(puts(state.iter()), Some(Duration::MAX)) else {
             // Only the full translation panics, so keep the engine of a search.
@@ -225,6 +233,7 @@ impl Translator {
         let mut objects: Vec<_> = state.iter().cloned().collect();
         // If two objects crash only together, the one that refers to the other is found, or else the newer one.
         objects.sort_by_key(|object| (rank(object.kind()), object.metadata().creation_timestamp));
+
         let mut accepted = Vec::new();
         let mut replacements = Vec::new();
         self.restart_search(settings, &accepted);
@@ -235,6 +244,7 @@ impl Translator {
                     accepted.push(change);
                     break;
                 }
+
                 let replacement = self.quarantine.replace(&object, settings);
                 replacements.push(replacement.clone());
                 self.restart_search(settings, &accepted);

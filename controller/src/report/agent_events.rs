@@ -66,17 +66,20 @@ impl Report {
             Some(agent) => event != AgentEvent::HeartbeatReply { proxy_down: agent.proxy_down },
             None => matches!(event, AgentEvent::Hello { .. } | AgentEvent::Welcomed { .. }),
         };
+
         let ProxyReport { fleets, lag_history, last_lost, .. } = self.proxies.edit_if(is_news);
         let Some(super::FleetReport { agents, applied_counts, generations, roots, has_expected_pods, .. }) =
             fleets.get_mut(name)
         else {
             return;
         };
+
         if matches!(event, AgentEvent::Hello { .. } | AgentEvent::Welcomed { .. }) {
             agents.entry(agent_name.to_owned()).or_default();
         }
         let Some(agent) = agents.get_mut(agent_name) else { return };
         let previous = agent.count_key();
+
         agent.last_seen_us = now_us;
         match event {
             AgentEvent::Hello { session, uid, scalwsd_version } => {
@@ -125,6 +128,7 @@ impl Report {
                         agent.forget_failed_resources();
                     }
                     recount(applied_counts, previous, agent);
+
                     if !*has_expected_pods {
                         prune_disconnected(agents, applied_counts);
                     } else if agent.pod.is_none() {
@@ -151,6 +155,7 @@ impl Report {
                     }
                     agent.history.insert(version.generation, now_us);
                 }
+
                 agent.applied = Some(version);
                 recount(applied_counts, previous, agent);
                 agent.root = Some(root);
@@ -158,6 +163,7 @@ impl Report {
                 if agent.refused.as_ref().is_some_and(|rejection| rejection.version <= version) {
                     agent.refused = None;
                 }
+
                 let bytes: usize = not_live.iter().map(|entry| entry.resource.len() + entry.message.len()).sum();
                 agent.not_live_truncated = not_live.len() >= limits::NOT_LIVE || bytes > limits::AGENT_LIST / 2;
                 let new: BTreeMap<String, NotLive> =

@@ -75,6 +75,7 @@ impl<'a> Requirements<'a> {
         if agent.not_live.is_empty() {
             return None;
         }
+
         let own = self.resources.iter().find_map(|id| agent.not_live.get(&id.to_string()));
         let hosts = self.resources.iter().filter(|id| id.kind == Kind::Host);
         let mut listeners = hosts.filter_map(|id| HostName::from_name(&id.name).ok()).map(|it| it.listener).peekable();
@@ -98,9 +99,15 @@ impl<'a> Requirements<'a> {
         if let Some((set, message)) = self.sets.iter().find_map(|set| agent.refused_sets.get_key_value(set)) {
             return Some(format!("the agent rejected the endpoints of {set}: {message}"));
         }
-        let is_truncated = agent.not_live_truncated || agent.refused_sets.len() >= push::limits::NOT_LIVE;
-        let unlisted = || is_truncated.then(|| "the agent's list of failed resources is truncated".to_owned());
-        self.failed_resource(agent).map(not_live).or_else(unlisted)
+        if let Some(entry) = self.failed_resource(agent) {
+            return Some(not_live(entry));
+        }
+
+        // A truncated list may omit a resource of this object.
+        if agent.not_live_truncated || agent.refused_sets.len() >= push::limits::NOT_LIVE {
+            return Some("the agent's list of failed resources is truncated".to_owned());
+        }
+        None
     }
 
     /// Returns a lower bound on how long an agent on which the object is live has served it.
@@ -137,9 +144,10 @@ impl<'a> Requirements<'a> {
             Some(super::WAITS_FOR_TRIAL.to_owned())
         } else if applied < self.generation {
             Some(format!("the proxy runs generation {applied}; this version needs generation {}", self.generation))
+        } else if agent.member_version < self.member_version {
+            Some("the proxy does not have the newest endpoints".to_owned())
         } else {
-            (agent.member_version < self.member_version)
-                .then(|| "the proxy does not have the newest endpoints".to_owned())
+            None
         }
     }
 }
@@ -175,6 +183,7 @@ impl Report {
         pairs.filter_map(move |(draft, name)| {
             let fleet = self.proxies.fleets.get(name)?;
             let resources = draft.resources.iter().filter(|(of, _)| of == name).map(|(_, id)| id).collect();
+
             // These have no resources of their own but change those of others, so they need the newest generation.
             let is_indirect = matches!(
                 object.kind(),
@@ -183,28 +192,36 @@ impl Report {
             let changed =
                 if is_indirect { Some(fleet.version.generation) } else { fleet.redrafted.get(object).copied() };
             let requirements = Requirements::new((name, fleet), resources, changed, desired);
-            let resources = &requirements.resources;
-            let disabled = if draft.served == translate::Served::Refused {
-                Some("the controller rejected the object")
-            } else if let Some(rollout) = self.rollout_of(object).filter(|it| it.state != RolloutState::Complete) {
-                Some(if rollout.state.is_stalled() {
-                    "the last good settings are served"
-                } else {
-                    "the rollout is in progress"
-                })
-            } else if self.is_superseded(object) {
-                Some("the newest version is invalid; the previous one is served")
-            } else if resources.is_empty() && !is_indirect {
+
+            let disabled = if let Some(why) = self.why_not_served(object, draft) {
+                Some(why)
+            } else if requirements.resources.is_empty() && !is_indirect {
                 Some("the object produces no configuration")
+            } else if requirements.resources.iter().any(|id| fleet.is_quarantined(id)) {
+                Some("the object crashed a proxy and is quarantined; it returns 503")
             } else {
-                resources
-                    .iter()
-                    .any(|id| fleet.is_quarantined(id))
-                    .then_some("the object crashed a proxy and is quarantined; it returns 503")
+                None
             };
             let first_root = Some(if is_indirect { fleet.roots.newest() } else { fleet.roots.first_with(object) });
             Some(Requirements { disabled, first_root, ..requirements })
         })
+    }
+
+    /// Returns why the controller does not send the latest version of an object to all proxies.
+    fn why_not_served(&self, object: &ObjectId, draft: &Draft) -> Option<&'static str> {
+        if draft.served == translate::Served::Refused {
+            return Some("the controller rejected the object");
+        }
+        if let Some(rollout) = self.rollout_of(object)
+            && rollout.state != RolloutState::Complete
+        {
+            let is_stalled = rollout.state.is_stalled();
+            return Some(if is_stalled { "the last good settings are served" } else { "the rollout is in progress" });
+        }
+        if self.is_superseded(object) {
+            return Some("the newest version is invalid; the previous one is served");
+        }
+        None
     }
 
     /// Returns why `resources` are not live on all ready proxies of a fleet, at least one. With `object`, the proxies
@@ -221,6 +238,7 @@ impl Report {
             Some(_) => format!("waiting for a ready pod of Deployment {}/{}", name.namespace, name.workload_name()),
             None => format!("fleet {name} has no ready proxy"),
         };
+
         if self.is_down(name, now_us) {
             return Some(NotApplied::Down(describe()));
         }
@@ -229,6 +247,7 @@ impl Report {
         if let Some(id) = resources.iter().find(|id| fleet.is_quarantined(id)) {
             return Some(NotApplied::NotLive(format!("{} crashed a proxy and is quarantined", display_name(id))));
         }
+
         let changed = object.and_then(|object| fleet.redrafted.get(object).copied());
         let requirements = Requirements::new((name, fleet), resources.iter().collect(), changed, desired);
         let ready = || fleet.agents.iter().filter(|(_, agent)| agent.is_ready());
@@ -246,14 +265,24 @@ impl Report {
         if rejected.is_some() {
             return rejected;
         }
+
         let mut lagging = ready().filter(|(_, agent)| requirements.not_live_reason(agent, now_us).is_some());
-        let Some((name, agent)) = lagging.next() else { return ready().next().map_or_else(no_proxy, |_| None) };
+        let Some((name, agent)) = lagging.next() else {
+            return if ready().next().is_some() { None } else { no_proxy() };
+        };
+
         // The message has no generation numbers, because each change of it costs a status write.
         let mut message = format!("not acknowledged by {name}");
-        message.extend(agent.unavailable_reason(now_us).map(|why| format!(" ({why})")));
+        if let Some(why) = agent.unavailable_reason(now_us) {
+            message.extend([" (", why, ")"]);
+        }
         message.extend(lagging.by_ref().take(MAX_NAMED_AGENTS - 1).map(|(name, _)| format!(", {name}")));
-        message.extend(lagging.next().map(|_| " and more"));
-        message.extend(fleet.is_trying.then(|| format!(": {}", super::WAITS_FOR_TRIAL)));
+        if lagging.next().is_some() {
+            message.push_str(" and more");
+        }
+        if fleet.is_trying {
+            message.extend([": ", super::WAITS_FOR_TRIAL]);
+        }
         Some(NotApplied::Lagging(message))
     }
 
@@ -279,6 +308,7 @@ impl Report {
         if object.kind() == ObjectKind::RoutePolicy && self.fleets_needed_by(object).is_empty() {
             return None;
         }
+
         let mut liveness = Liveness::default();
         let mut is_any_behind = false;
         for requirements in self.requirements(object, desired) {
@@ -291,6 +321,7 @@ impl Report {
                 if liveness.lagging.len() < MAX_NAMED_AGENTS {
                     liveness.lagging.push(name.clone());
                 }
+
                 let rejection =
                     || if agent.unavailable_reason(now_us).is_none() { requirements.rejection(agent) } else { None };
                 let why = requirements.disabled.map(str::to_owned).or_else(rejection);
@@ -298,7 +329,11 @@ impl Report {
                 liveness.why = liveness.why.or(why);
             }
         }
-        liveness.why.take_if(|_| is_any_behind);
+
+        // A reason is given only if waiting cannot make the object live on any further agent.
+        if is_any_behind {
+            liveness.why = None;
+        }
         Some(liveness)
     }
 
@@ -362,6 +397,7 @@ impl Report {
         if !is_listed && !self.objects.is_ours(object) {
             return None;
         }
+
         let mut agents = Vec::new();
         for requirements in self.requirements(object, desired) {
             agents.extend(requirements.fleet.agents.iter().map(|(name, agent)| {
@@ -369,16 +405,19 @@ impl Report {
             }));
         }
         agents.sort_by_key(|agent| agent.live);
+
         let resources = self.objects.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
         let backends = pools(resources.map(|(_, id)| id)).filter_map(|pool| {
             let backend = BackendRef::from(&pool);
             Some(backend_status(&backend, self.objects.backends.get(&backend)?))
         });
+
         let stale_reason = self.objects.paused.clone().or(watch_error).or_else(|| self.unreadable_dependency(object));
         let stale_reason = stale_reason.or_else(|| {
             let fleet = self.fleets_needed_by(object).into_iter().find(|fleet| self.awaits_pod_list(fleet, desired))?;
             Some(format!("the pods of fleet {fleet} have not been listed yet"))
         });
+
         Some(Why {
             object: self.object_status(object, desired, now_us),
             generation: self.objects.active.get(object).copied().unwrap_or(0),

@@ -137,14 +137,18 @@ impl Plan {
 
     /// Records the result of a status patch of `old`: the updated object, if known.
     pub(super) fn patched(&mut self, object: &ObjectId, old: &Stored, patch: &Value, response: Option<Stored>) {
-        match response.as_ref().filter(|new| new.status == old.status) {
-            Some(new) => self.pruned.insert(object.clone(), (new.version.clone(), patch.clone())),
-            None => self.pruned.remove(object),
+        let Some(new) = response else {
+            self.pruned.remove(object);
+            self.ahead.remove(object);
+            return;
         };
-        match response {
-            Some(response) => self.ahead.insert(object.clone(), Arc::new(response)),
-            None => self.ahead.remove(object),
-        };
+
+        if new.status == old.status {
+            self.pruned.insert(object.clone(), (new.version.clone(), patch.clone()));
+        } else {
+            self.pruned.remove(object);
+        }
+        self.ahead.insert(object.clone(), Arc::new(new));
     }
 
     /// Records that an Event exists.
@@ -162,13 +166,14 @@ impl Plan {
         }
         let stored = self.ahead.get(object).unwrap_or(&target.stored);
         let current: Value = serde_json::from_str(&stored.status).ok()?;
+        if !target.is_translated {
+            return None;
+        }
+
         let report = snapshot.report;
         let now = format!("{:.0}", snapshot.time);
         let draft = report.objects().drafts().get(object);
         let mut otherwise = Action::Nothing;
-        if !target.is_translated {
-            return None;
-        }
         let patch = match target.stored.object.as_deref()? {
             Object::Ingress(_) => {
                 let ownership = match (draft.map(|draft| draft.served), report.addresses_of(object)) {
@@ -186,6 +191,7 @@ impl Plan {
                 let Snapshot { desired, now_us, controller, .. } = *snapshot;
                 let context = StatusContext { desired, now_us, written: &current, names_laggards };
                 let status = report.gateway_status(object, &context);
+
                 let can_change =
                     is_awaited || stored.status.contains(APPLIED) || !stored.status.contains(gateway_status::LIVE);
                 if status.as_ref().is_some_and(|it| it.is_waiting) && can_change {
@@ -195,9 +201,14 @@ impl Plan {
             }
             _ => patch::proxy_fleet(&current, self.fleets.get(object)?, &now),
         };
+
         let pruned = self.pruned.get(object).filter(|(version, _)| *version == stored.version);
-        let patch = patch.filter(|patch| pruned.is_none_or(|(_, pruned)| pruned != patch));
-        Some(patch.map_or(otherwise, |patch| Action::Write(Write::Status(Arc::clone(stored), patch))))
+        if let Some(patch) = patch
+            && pruned.is_none_or(|(_, pruned)| *pruned != patch)
+        {
+            return Some(Action::Write(Write::Status(Arc::clone(stored), patch)));
+        }
+        Some(otherwise)
     }
 
     fn event(
@@ -210,18 +221,19 @@ impl Plan {
         let is_fleet = object.kind() == ObjectKind::ProxyFleet;
         // An unreadable or untranslatable version is reported too.
         let is_reportable = *is_translated || stored.object.is_none() || report.objects().is_quarantined(object);
+        let is_ours = is_fleet || report.objects().drafts().contains_key(object);
         // A GatewayClass has no namespace for Events, and its conditions say everything.
-        if !(is_reportable && (is_fleet || report.objects().drafts().contains_key(object)))
-            || object.kind() == ObjectKind::GatewayClass
-        {
+        if !is_reportable || !is_ours || object.kind() == ObjectKind::GatewayClass {
             return Action::Nothing;
         }
+
         let is_new = |event: &Event| {
             let id = EventId::of(stored, event);
             !self.inherited.contains(&id)
                 && !self.written_events.get(object).is_some_and(|written_events| written_events.contains(&id))
         };
         let write = |event| Action::Write(Write::Event(Arc::clone(stored), event));
+
         let mut otherwise = Action::Nothing;
         for event in event::merged(report.events(object)).into_iter().filter(is_new) {
             if event.reason != NO_ENDPOINTS || snapshot.awaited_us >= NO_ENDPOINTS_AFTER_US {
@@ -229,17 +241,21 @@ impl Plan {
             }
             otherwise = Action::Later;
         }
+
+        // With no other Event to write, report whether a recent change has reached the proxies.
         let note = |reason: &str, message| Event { kind: EventType::Normal, reason: reason.to_owned(), message };
         let is_recent = snapshot.is_recent(stored) && is_new(&note(LIVE, String::new()));
         if is_fleet || object.kind().is_policy() || !(is_recent && report.is_fully_served(object)) {
             return otherwise;
         }
+
         let liveness = report.liveness(object, snapshot.desired, snapshot.now_us).filter(|liveness| liveness.live > 0);
         let Some(status::Liveness { live, of, lagging, .. }) = liveness else { return Action::Later };
         let message = format!("generation {} is live on {live} of {of} proxies", stored.generation);
         if live == of {
             return write(note(LIVE, message));
         }
+
         let cause = if report.waits_for_trial(object) { format!(": {WAITS_FOR_TRIAL}") } else { String::new() };
         let partly = note(PARTLY_LIVE, format!("{message}; not on {}{cause}", lagging.join(", ")));
         if snapshot.names_laggards(object, stored) && is_new(&partly) { write(partly) } else { Action::Later }

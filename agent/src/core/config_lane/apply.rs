@@ -22,6 +22,8 @@ impl ConfigLane {
         if let Some(fenced) = self.fence(version, transfer.root) {
             return self.refuse(version, transfer.root, rejection::FENCED, fenced, true, out);
         }
+
+        // Collected first, because `plan` takes the puts out of the transfer.
         let referenced: BTreeSet<Digest> = transfer.puts.packed().flat_map(PackedResource::secrets).collect();
         let planned = plan(&mut transfer, &self.tree, &self.absent, &self.keys);
         let changes = match planned {
@@ -34,19 +36,22 @@ impl ConfigLane {
                 return self.refuse(version, transfer.root, code, e.to_string(), transient, out);
             }
         };
-        let known: Vec<Digest> = leaves(&changes).filter(|leaf| self.quarantined.contains(leaf)).collect();
-        if !known.is_empty() {
+
+        let quarantined: Vec<Digest> = leaves(&changes).filter(|leaf| self.quarantined.contains(leaf)).collect();
+        if !quarantined.is_empty() {
             let message = "the configuration contains a resource that previously crashed scalwsd".to_owned();
             let report = Report::Refused {
                 version,
                 root: transfer.root,
                 code: rejection::CRASHED,
                 message,
-                leaves: known,
+                leaves: quarantined,
                 transient: false,
             };
             return out.push(Effect::Report(report));
         }
+
+        // The key files come before the commit, so that the journal never refers to a missing one.
         self.truncate_to(self.settled, out);
         for (digest, bytes) in transfer.blobs {
             if referenced.contains(&digest) && self.keys.insert(digest) {
@@ -62,6 +67,7 @@ impl ConfigLane {
         let head = Head { commit: self.last_commit, version: pair(version), root };
         let changes = Arc::new(changes);
         self.append(Lines::transaction(Arc::clone(&changes), head), out);
+
         self.pending = Some(OpenCommit {
             head,
             changes,
@@ -80,14 +86,15 @@ impl ConfigLane {
         let (Some(up), Some(pending)) = (&self.up, &mut self.pending) else { return };
         let start = up.start.clone();
         // Record each process once, because the records are used to count crashes.
-        let new = !pending.tries.contains(&start);
-        if new {
+        let is_new_process = !pending.tries.contains(&start);
+        if is_new_process {
             pending.tries.push(start.clone());
         }
+
         let commit = pending.head.commit;
         let end = pending.end;
         self.truncate_to(end, out);
-        if new {
+        if is_new_process {
             let mut lines = Vec::new();
             Record::Try { commit, start }.encode_into(&mut lines);
             self.append(lines, out);
@@ -95,6 +102,7 @@ impl ConfigLane {
         if let Some(pending) = &mut self.pending {
             pending.end = self.len;
         }
+
         self.phase = Phase::Reloading;
         out.push(Effect::Reload { journal: self.journal.clone(), commit });
     }
@@ -110,6 +118,7 @@ impl ConfigLane {
             Phase::Repairing => return self.repaired(result, out),
             _ => return,
         }
+
         let Some(pending) = &mut self.pending else { return };
         match result {
             Ok(response) if response.root == pending.head.root => {
@@ -136,18 +145,20 @@ impl ConfigLane {
         took_us: u64,
         out: &mut Vec<Effect>,
     ) {
-        let waited = match self.phase {
+        let follows_reload = match self.phase {
             Phase::ReadingBack => true,
             Phase::Polling => false,
             _ => return,
         };
+
         match result {
             Ok(response) => {
                 self.phase = Phase::Idle;
-                let same = self.up.as_ref().is_some_and(|up| up.start == response.start);
+                let is_same_process = self.up.as_ref().is_some_and(|up| up.start == response.start);
                 self.set_running(&response);
-                if waited
-                    && same
+
+                if follows_reload
+                    && is_same_process
                     && let Some(pending) = &mut self.pending
                 {
                     pending.timings.read_back_us = took_us;
@@ -158,11 +169,12 @@ impl ConfigLane {
                     let message = format!("scalwsd runs root {} instead of {}", response.root, pending.head.root);
                     return self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
                 }
+
                 self.take_not_live(response.not_live, out);
                 self.advance(out);
             }
             Err(CallError::Gone) => self.down(),
-            Err(CallError::Refused(message)) if waited => {
+            Err(CallError::Refused(message)) if follows_reload => {
                 self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
             }
             Err(_) => {
@@ -180,15 +192,19 @@ impl ConfigLane {
         Record::Accepted { id: pending.head.commit }.encode_into(&mut lines);
         self.append(lines, out);
         self.settled = self.len;
+
         let released = self.merge(Arc::unwrap_or_clone(pending.changes));
         self.head = Some(pending.head);
         self.saw_epoch(pending.head.version.0);
         self.phase = Phase::Idle;
+
+        // Only the stream that sent the transfer expects its ACK.
         if pending.stream == self.stream {
             self.applied_report(pending.timings, out);
         } else {
             out.push(Effect::Report(Report::LocalStateChanged));
         }
+
         self.unlink_among(released, out);
         self.advance(out);
     }
@@ -197,25 +213,33 @@ impl ConfigLane {
     fn merge(&mut self, changes: Changes) -> Vec<Digest> {
         for put in changes.puts.packed() {
             self.live += compaction::put_len(put);
-            put.secrets().for_each(|secret| *self.references.entry(secret).or_default() += 1);
+            for secret in put.secrets() {
+                *self.references.entry(secret).or_default() += 1;
+            }
         }
+
         let lacking = self.lacking_secrets(&changes.puts);
         let tree = Arc::make_mut(&mut self.tree);
         // A changed resource must replace its absent version.
         let absent = std::mem::take(&mut self.absent);
         let suspects = absent.packed().map(|resource| resource.key().to_key()).chain(lacking).collect();
         tree.append(absent);
+
         let mut released = Vec::new();
         let replaced = changes.puts.packed().filter_map(|put| tree.same_key(put));
         for old in replaced.chain(changes.removes.iter().filter_map(|key| tree.get(key))) {
             self.live = self.live.saturating_sub(compaction::put_len(old));
             for secret in old.secrets() {
-                match self.references.get_mut(&secret) {
-                    Some(count @ 2..) => *count -= 1,
-                    _ => released.extend(self.references.remove(&secret).map(|_| secret)),
+                let Some(count) = self.references.get_mut(&secret) else { continue };
+                if *count > 1 {
+                    *count -= 1;
+                } else {
+                    self.references.remove(&secret);
+                    released.push(secret);
                 }
             }
         }
+
         changes.apply_to(tree);
         self.find_absent(suspects);
         released
@@ -254,15 +278,18 @@ impl ConfigLane {
         if let Some(fenced) = self.fence(version, root) {
             return self.refuse(version, root, rejection::FENCED, fenced, true, out);
         }
+
         if self.head.is_none() && self.tree.current_root() == root {
             // Load even an empty first configuration, so that scalwsd becomes ready.
             self.truncate_to(self.settled, out);
             return self.begin_commit(version, root, Changes::default(), out);
         }
+
         let Some(head) = self.head.filter(|head| head.root == root && self.absent.is_empty()) else {
             let message = "the agent has a different root".to_owned();
             return self.refuse(version, root, rejection::BASE_LOST, message, true, out);
         };
+
         if version_of(&head) != version {
             self.truncate_to(self.settled, out);
             self.last_commit += 1;

@@ -22,6 +22,7 @@ mod source;
 mod state;
 mod stream;
 mod types;
+mod watch_task;
 mod watcher;
 
 pub use super::stored::{FIELD_MANAGER, Stored};

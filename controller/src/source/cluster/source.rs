@@ -6,37 +6,30 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
-use futures_util::future::OptionFuture;
 use manifests::FileFinding;
 use rustix::event::{EventfdFlags, eventfd};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
-use translate::{Change, NamespacedName, ObjectId, ObjectKind};
+use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::allowance::Allowance;
 use super::cache::reference;
-use super::crd;
-use super::failure::FailureKind;
 use super::kinds::{KINDS, Kind};
 use super::namespace_gate::NamespaceGate;
-use super::policy_gate::{PolicyGate, PolicyWatch};
+use super::policy_gate::PolicyGate;
 use super::requests::Scope;
 use super::state::{EXCLUSION_FIX, Update, WatchKey, WatchStates};
-use super::types::{Output, State, Timing};
+use super::types::{Output, Timing};
+use super::watch_task::{Control, QUEUE_CAPACITY, UpdateQueue, WatchTask};
 use super::watcher::Watcher;
 use crate::fleets::declared::Declared;
-use crate::source::Seen;
 use crate::source::api_server::Connections;
 use crate::source::retention::Retention;
 use crate::source::{Batch, Listing};
 use crate::tasks::Tasks;
 
-/// Watches block when this many updates or bytes are queued. A watch is shared by all namespaces, so the limits are
-/// above what an API server sends during a step of the pipeline.
-const QUEUE_CAPACITY: usize = 4_096;
-const QUEUE_BYTES: u32 = 32 << 20;
 /// The finding reason for objects that fail to parse.
 pub const UNREADABLE: &str = "ObjectUnreadable";
 
@@ -104,18 +97,19 @@ impl WatchSettings {
         scopes
     }
 
+    fn timing_of(&self, kind: &Kind) -> Timing {
+        if kind.object_kind().is_some_and(Declared::depends_on) {
+            Timing { watch_s: self.timing.watch_s.min(Timing::SHORT_WATCH_S), ..self.timing }
+        } else {
+            self.timing
+        }
+    }
+
     /// Returns the namespace of a watch if the controller can work without it.
     fn tenant(&self, scope: &Scope) -> Option<Arc<str>> {
         let required = [self.own_namespace.as_deref(), self.acme_namespace.as_deref()];
         scope.namespace.clone().filter(|namespace| !required.contains(&Some(&**namespace)))
     }
-}
-
-/// What the pipeline tells a watch.
-#[derive(Clone, Copy, Debug, Default)]
-struct Control {
-    ticket: u64,
-    is_excluded: bool,
 }
 
 #[derive(Debug)]
@@ -156,7 +150,8 @@ impl Cluster {
         let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
         let (sender, updates) = mpsc::channel(QUEUE_CAPACITY);
         states.set_queue(&sender);
-        let room = Arc::new(Semaphore::new(QUEUE_BYTES as usize));
+        let queue = UpdateQueue::new(sender, Arc::clone(&wake));
+
         let mut watches = Vec::new();
         let retention = Arc::default();
         let mut reloaders = BTreeMap::new();
@@ -166,102 +161,40 @@ impl Cluster {
         let namespaces = NamespaceGate::new(tenants, settings.timing.access_check_ms);
         let policies: Vec<_> =
             scopes.iter().map(|scope| PolicyGate::is_policy(scope.kind.name).then(|| gate.add_watch())).collect();
-        for (number, (scope, mut policies)) in scopes.into_iter().zip(policies).enumerate() {
-            let mut gate = PolicyGate::applies_to(scope.kind.name).then(|| gate.clone());
-            let (control, mut controls) = watch::channel(Control::default());
+
+        for (index, (scope, policies)) in scopes.into_iter().zip(policies).enumerate() {
             let kind = scope.kind.name;
-            let longest = if scope.kind.object_kind().is_some_and(Declared::depends_on) {
-                Timing::SHORT_WATCH_S
-            } else {
-                u32::MAX
-            };
-            let timing = Timing { watch_s: settings.timing.watch_s.min(longest), ..settings.timing };
-            let place = (scope.kind.name, scope.namespace.as_deref().unwrap_or_default().to_owned());
+            let key = (kind, scope.namespace.as_deref().unwrap_or_default().to_owned());
             let is_namespaced = scope.kind.namespaced;
+            let timing = settings.timing_of(scope.kind);
+
             let mut watcher = Watcher::new(connections.clone(), scope, timing);
             watcher.kind.cache.writers = (kind != ObjectKind::EndpointSlice).then(Vec::new);
             // The controller itself reads the Secrets of ACME.
-            let is_acme = place.0 == ObjectKind::Secret && settings.acme_namespace.as_ref() == Some(&place.1);
+            let is_acme = kind == ObjectKind::Secret && settings.acme_namespace.as_ref() == Some(&key.1);
             if is_namespaced && !is_acme {
                 watcher.kind.cache.allowance = Some(Allowance::new(kind, settings.memory_bytes));
             }
-            if ObjectKind::parse(place.0).is_some_and(Retention::applies_to) && !is_acme {
-                reloaders.insert(place.clone(), watcher.retain_with(&retention));
+            if ObjectKind::parse(kind).is_some_and(Retention::applies_to) && !is_acme {
+                reloaders.insert(key.clone(), watcher.retain_with(&retention));
             }
-            let sender = sender.clone();
-            let wake = Arc::clone(&wake);
-            let states = Arc::clone(states);
-            let room = Arc::clone(&room);
-            states.set(&place, &watcher.kind, watcher.last_activity);
-            let task = tasks.spawn("watch", async move {
-                let mut control = Control::default();
-                let mut forbidden = None;
-                let wake_pipeline = || {
-                    // Fails only after the pipeline has exited.
-                    let _ = rustix::io::write(&wake, &1u64.to_ne_bytes());
-                };
-                loop {
-                    tokio::select! {
-                        () = std::future::ready(()), if watcher.kind.has_outputs() => {}
-                        () = watcher.step() => {}
-                        Ok(()) = controls.changed() => {
-                            control = *controls.borrow_and_update();
-                            watcher.kind.verify(watcher.moment(), control.ticket);
-                        }
-                        Some(()) = OptionFuture::from(policies.as_mut().map(PolicyWatch::requested)) => {}
-                    }
-                    let outputs = watcher.kind.take();
-                    let writers = watcher.kind.cache.writers.as_mut().map(std::mem::take).unwrap_or_default();
-                    let at = watcher.events_at.take().unwrap_or_else(Instant::now);
-                    let reported = forbidden;
-                    forbidden = match watcher.kind.last_error().map(|failure| failure.class) {
-                        // A ticket ends the backoff, so this request was sent after it.
-                        Some(FailureKind::Forbidden) if watcher.kind.state() == State::Waiting => Some(control.ticket),
-                        Some(FailureKind::Forbidden) => reported,
-                        _ => None,
-                    };
-                    // Sent separately, because the outputs may wait at the policy gate.
-                    if forbidden != reported {
-                        let update = Update {
-                            scope: number,
-                            outputs: Vec::new(),
-                            seen: Seen::at(at),
-                            is_crd_deleted: false,
-                            writers: Vec::new(),
-                            forbidden,
-                            _room: None,
-                        };
-                        if sender.send(update).await.is_err() {
-                            return;
-                        }
-                        wake_pipeline();
-                    }
-                    if let Some(gate) = &mut gate {
-                        // Only the watch that the gate waits for may be reported as failing.
-                        states.set(&place, &watcher.kind, watcher.last_activity);
-                        gate.pass(&outputs).await;
-                    }
-                    if !outputs.is_empty() {
-                        let written = watcher.kind.cache.take_written();
-                        let seen = Seen::written(at, SystemTime::now() - at.elapsed(), written);
-                        let is_crd_deleted = crd::is_cause(&outputs, &mut watcher).await;
-                        let bytes = outputs.iter().map(event_bytes).sum::<usize>().min(QUEUE_BYTES as usize);
-                        let _room = Arc::clone(&room).acquire_many_owned(bytes as u32).await.ok();
-                        let update = Update { scope: number, outputs, seen, is_crd_deleted, writers, forbidden, _room };
-                        if sender.send(update).await.is_err() {
-                            return;
-                        }
-                        wake_pipeline();
-                    }
-                    states.set(&place, &watcher.kind, watcher.last_activity);
-                    if let Some(policies) = &mut policies {
-                        let moment = watcher.moment();
-                        policies.update(&mut watcher.kind, moment, control.is_excluded);
-                    }
-                }
-            });
+            states.set(&key, &watcher.kind, watcher.last_activity);
+
+            let (control, controls) = watch::channel(Control::default());
+            let task = WatchTask {
+                index,
+                key,
+                watcher,
+                controls,
+                gate: PolicyGate::applies_to(kind).then(|| gate.clone()),
+                policies,
+                states: Arc::clone(states),
+                queue: queue.clone(),
+            };
+            let task = tasks.spawn("watch", task.run());
             watches.push(WatchHandle { kind, control, objects: None, _task: AbortOnDropHandle::new(task) });
         }
+
         let states = Arc::clone(states);
         let started = Instant::now();
         Ok(Cluster { watches, retention, reloaders, namespaces, states, started, updates, wake, last_ticket: 0 })
@@ -294,6 +227,7 @@ impl Cluster {
         let mut count = [0; 8];
         // The eventfd is empty if something else woke the pipeline.
         let _ = rustix::io::read(&self.wake, &mut count);
+
         let mut batches = Vec::new();
         while let Ok(Update { scope, outputs, seen, is_crd_deleted, writers, forbidden, .. }) = self.updates.try_recv()
         {
@@ -310,6 +244,7 @@ impl Cluster {
                 });
             }
         }
+
         batches.extend(self.check_access());
         batches
     }
@@ -400,17 +335,6 @@ fn managers(kind: &str, writers: Vec<(NamespacedName, Box<str>, u32)>) -> Vec<(O
     recent
         .filter_map(|(key, manager, _)| Some((ObjectId::new(ObjectKind::parse(kind)?, key), manager.into())))
         .collect()
-}
-
-/// Returns the size of the versions in an output, which only the queue holds once newer ones arrive.
-fn event_bytes(output: &Output) -> usize {
-    match output {
-        Output::Observed(changes) => {
-            changes.iter().map(|change| if let Change::Put(object) = change { object.size() } else { 0 }).sum()
-        }
-        Output::Stored(stored) => stored.iter().flat_map(|(_, stored)| stored).map(|stored| stored.status.len()).sum(),
-        _ => 0,
-    }
 }
 
 /// Reports a parse error as if the object were a file.

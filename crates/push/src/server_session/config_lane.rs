@@ -257,6 +257,8 @@ impl ConfigLane {
             self.waiting_for_members = None;
             return None;
         };
+
+        // Routes without their endpoints would return 503, so the member sets go first if they can.
         if !members_ready && self.base != Some(to.root) {
             let since = *self.waiting_for_members.get_or_insert(now);
             if now < since.saturating_add(limits::MEMBER_WAIT_MS) {
@@ -264,6 +266,7 @@ impl ConfigLane {
             }
         }
         self.waiting_for_members = None;
+
         let frames = match (self.buckets.take(), self.base) {
             (Some(buckets), _) => fleet.replacement(&buckets, &to),
             (None, Some(base)) => match fleet.delta(&base, &to) {
@@ -275,6 +278,7 @@ impl ConfigLane {
         if frames.base() != to.root {
             fleet.with_gate(|gate| gate.sent(&self.agent, to.serial, self.is_proxy_down, now));
         }
+
         self.highest = to.version;
         self.transfers += 1;
         let whole = frames.whole();
@@ -294,6 +298,7 @@ impl ConfigLane {
             requested: 0,
             frames,
         };
+
         let begin = Begin {
             version: Some(flight.version.to_wire()),
             base_root: wire::raw_prefix(&flight.frames.base()),

@@ -83,14 +83,16 @@ impl Engine {
     /// Ingresses and routes; new settings cause a full translation.
     pub fn apply(&mut self, changes: Vec<Change>) -> Delta {
         self.units_run = 0;
-        let rebuild = !self.started
-            || changes.iter().any(|change| matches!(change, Change::Settings(new) if new != self.cluster.settings()));
-        if rebuild {
+        let changes_settings =
+            |change: &Change| matches!(change, Change::Settings(new) if new != self.cluster.settings());
+        if !self.started || changes.iter().any(changes_settings) {
             for change in changes.into_iter() {
                 self.cluster.apply(&change);
             }
             return self.rebuild();
         }
+
+        // Queue the units that read what has changed or expired.
         while let Some(target) = self.cluster.pop_expired_warning() {
             self.invalidate(&Key::PoliciesOf(target));
         }
@@ -101,6 +103,7 @@ impl Engine {
         while let Some(secret) = self.cluster.kept_certificates.pop_expired(now) {
             self.invalidate(&Key::Secret(secret));
         }
+
         self.run();
         self.ledger.finish()
     }
@@ -154,10 +157,12 @@ impl Engine {
         let old = self.started.then(|| self.translation());
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
         *self = Engine { cluster, started: true, ..Engine::new(Settings::local(80, 443)) };
+
         self.changed_rows.extend(self.cluster.owner_table().ids().map(|id| (id, None)));
         self.cluster.fleet_shares.is_recorded = true;
         self.enqueue_all();
         self.run();
+
         let whole = self.ledger.finish();
         // The new ledger reports everything as added, which is correct only for the first step.
         old.map_or(whole, |old| old.difference(&self.translation()))
@@ -170,6 +175,7 @@ impl Engine {
             self.run_unit(&unit);
             debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
         }
+
         self.refcounts.flush(&self.stages, &mut self.ledger);
         self.flush_public_addresses();
         // Last, so that the table of a step that panics can be used again.
