@@ -448,7 +448,7 @@ spec:
                           The number of proxies in front of the fleet that append to the header, for when
                           their addresses are not known. The client is that entry from the end. With 0, it
                           is the last entry outside trustedProxies.
-                        format: uint8
+                        format: int32
                         maximum: 16
                         minimum: 0
                         type: integer
@@ -1825,7 +1825,7 @@ spec:
                           The number of proxies in front of the fleet that append to the header, for when
                           their addresses are not known. The client is that entry from the end. With 0, it
                           is the last entry outside trustedProxies.
-                        format: uint8
+                        format: int32
                         maximum: 16
                         minimum: 0
                         type: integer
@@ -2751,7 +2751,7 @@ spec:
                   Ejects an endpoint after this many consecutive 5xx responses, which clients may
                   be able to provoke. At most a third of the endpoints are ejected. 0 turns this
                   off. The most specific level wins.
-                format: uint8
+                format: int32
                 maximum: 255
                 minimum: 0
                 type: integer
@@ -3342,7 +3342,7 @@ spec:
                 properties:
                   attempts:
                     description: The maximum number of retries. 0 turns them off.
-                    format: uint8
+                    format: int32
                     maximum: 10
                     minimum: 0
                     type: integer

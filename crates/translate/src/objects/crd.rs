@@ -186,10 +186,11 @@ fn make_structural(schema: &mut Value) {
         // Undo the line wrapping of doc comments.
         *text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     }
-    // Kubernetes has no unsigned numbers, and YAML tools keep only 53 bits.
+    // The only integer formats of Kubernetes are int32 and int64, and YAML tools keep only 53 bits. The schemas of
+    // 8-bit and 16-bit types have their own bounds.
     let signed = match fields.get("format").and_then(Value::as_str) {
-        Some("uint16" | "uint32") => Some(("int32", i64::from(i32::MAX))),
-        Some("uint64") => Some(("int64", 1 << 50)),
+        Some("int8" | "int16" | "uint8" | "uint16" | "uint32") => Some(("int32", i64::from(i32::MAX))),
+        Some("int" | "int128" | "uint" | "uint64" | "uint128") => Some(("int64", 1 << 50)),
         _ => None,
     };
     if let Some((format, maximum)) = signed {
@@ -207,7 +208,17 @@ fn make_structural(schema: &mut Value) {
 mod tests {
     use super::*;
 
-    /// Collects missing descriptions and violations of the rules for structural schemas.
+    /// Returns the formats that the API server knows for a type. It warns about any other when the CRD is applied.
+    fn known_formats(schema_type: &Value) -> &'static [&'static str] {
+        match schema_type.as_str() {
+            Some("integer") => &["int32", "int64"],
+            Some("number") => &["float", "double"],
+            Some("string") => &["byte", "cidr", "date", "date-time", "duration", "hostname", "ipv4", "ipv6", "uri"],
+            _ => &[],
+        }
+    }
+
+    /// Collects missing descriptions, unknown formats and violations of the rules for structural schemas.
     fn faults(schema: &Value, at: &str, out: &mut Vec<String>) {
         let fields = schema.as_object().unwrap();
         for field in ["$ref", "allOf", "anyOf", "oneOf", "not", "nullable", "default", "title"] {
@@ -217,6 +228,11 @@ mod tests {
         }
         if !fields.get("type").is_some_and(Value::is_string) && !fields.contains_key("x-kubernetes-int-or-string") {
             out.push(format!("{at}: no type"));
+        }
+        if let Some(format) = fields.get("format").and_then(Value::as_str)
+            && !known_formats(&schema["type"]).contains(&format)
+        {
+            out.push(format!("{at}: unknown format {format}"));
         }
         if !fields.contains_key("description")
             && !["/apiVersion", "/kind", "/metadata"].contains(&at)
@@ -253,6 +269,21 @@ mod tests {
         let listener = &spec["properties"]["listeners"]["items"]["properties"];
         assert_eq!(listener["protocol"]["enum"], json!(["HTTP", "HTTPS"]));
         assert_eq!(listener["port"]["format"], json!("int32"));
+    }
+
+    #[test]
+    fn every_integer_type_gets_a_format_that_kubernetes_knows() {
+        let signed = [schema::<i8>(), schema::<i16>(), schema::<i32>(), schema::<i64>(), schema::<isize>()];
+        let unsigned = [schema::<u8>(), schema::<u16>(), schema::<u32>(), schema::<u64>(), schema::<usize>()];
+        let mut found = Vec::new();
+        for integer in signed.iter().chain(&unsigned).chain(&[schema::<i128>(), schema::<u128>()]) {
+            faults(integer, "[]", &mut found);
+        }
+        assert!(found.is_empty(), "{found:#?}");
+        assert_eq!(schema::<u8>()["maximum"], json!(255));
+
+        faults(&json!({ "type": "integer", "format": "uint8" }), "[]", &mut found);
+        assert_eq!(found, ["[]: unknown format uint8"]);
     }
 
     #[test]
