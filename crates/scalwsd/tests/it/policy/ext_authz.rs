@@ -355,7 +355,9 @@ async fn a_grpc_service_gets_the_size_of_a_body_that_is_not_forwarded() {
         let mut requests = grpc_service(&guarded, &field(1, []), "0").await;
         send(&mut guarded.connect(1).await, &(request("POST /", &[framing]) + body)).await;
         let message = within(requests.recv()).await.unwrap();
-        assert!(message.ends_with(&[&[9 << 3], size, &field(10, "HTTP/1.1")].concat()), "{message:?}");
+        // The size and the protocol are followed by `header_map`, with no field for the body between them.
+        let expected = [&[9 << 3], size, &field(10, "HTTP/1.1"), &[(13 << 3) | 2]].concat();
+        assert!(message.windows(expected.len()).any(|bytes| bytes == expected), "{message:?}");
     }
 }
 
