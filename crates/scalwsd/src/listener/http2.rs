@@ -18,7 +18,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Body;
 use tokio::task::coop::has_budget_remaining;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::boxed_future::box_in_place;
 use super::client_stream::ReadBurst;
@@ -70,7 +70,54 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
     let ConnectionContext { handler, peer, charge, limits, .. } = context;
     let _buffers = charge.reserve(Cost::HTTP2_BYTES);
     enable_keepalive(&stream.tcp().lock(), Duration::from_secs(30))?;
-    let stream = Connection::new(stream);
+
+    let handshake = Box::pin(timeout(limits.header_timeout(), settings(&limits).handshake(Connection::new(stream))));
+    let handshake = charge.unless_evicted(handshake).await;
+    let Some(handshake) = handshake else { return Ok(()) };
+    let connection = handshake??;
+
+    let idle_timer = pin!(sleep(limits.keep_alive_timeout()));
+    let mut server = Server::new(connection, &context, idle_timer);
+    let mut shutdown = pin!(async {
+        tokio::select! {
+            biased;
+            () = stopped(&handler.draining) => {}
+            () = peer.shutdown_requested.notified() => {}
+        }
+    });
+
+    // Streams run in this task, so that the responses that become ready together share one write.
+    let mut streams = FuturesUnordered::new();
+    // The set wakes this task again whenever it has polled all its futures, which with one stream is every time. A
+    // placeholder that is never woken prevents that.
+    streams.push(Either::Left(pending()));
+
+    let mut have_streams_run = true;
+    poll_fn(|cx| {
+        // Every `poll_accept` reads, so without a limit this loop would decode all heads before any is handled.
+        if have_streams_run {
+            context.burst.reset();
+        }
+        while let Poll::Ready(accepted) = server.connection.poll_accept(cx) {
+            let Some((request, respond)) = accepted.transpose()? else { return Poll::Ready(Ok(())) };
+            server.begin_stream();
+            streams.push(Either::Right(box_in_place(|| serve_stream(request, respond, &context))));
+        }
+
+        while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
+        have_streams_run = poll_turn(cx).is_ready();
+
+        // The placeholder is not a stream.
+        let open_streams = streams.len() - 1;
+        server.resize_window(cx, open_streams);
+        server.update_activity(open_streams);
+        server.poll_shutdown(cx, shutdown.as_mut())
+    })
+    .await
+}
+
+/// Returns the HTTP/2 settings and limits of a client connection.
+fn settings(limits: &ClientLimits) -> h2::server::Builder {
     let mut builder = h2::server::Builder::new();
     builder
         .max_concurrent_streams(MAX_STREAMS)
@@ -82,98 +129,145 @@ pub(super) async fn serve(stream: impl Socket, context: ConnectionContext<'_>) -
         .data_frame_budget(CONNECTION_WINDOW as usize / 2)
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW);
-    let handshake = charge.unless_evicted(Box::pin(timeout(limits.header_timeout(), builder.handshake(stream)))).await;
-    let Some(handshake) = handshake else { return Ok(()) };
-    let mut connection = handshake??;
-    let mut shutdown = pin!(async {
-        tokio::select! {
-            biased;
-            () = stopped(&handler.draining) => {}
-            () = peer.shutdown_requested.notified() => {}
-        }
-    });
-    // Streams run in this task, so that the responses that become ready together share one write.
-    let mut streams = FuturesUnordered::new();
-    // The set wakes this task again whenever it has polled all its futures, which with one stream is every time. A
-    // placeholder that is never woken prevents that.
-    streams.push(Either::Left(pending()));
-    let mut timer = pin!(sleep(limits.keep_alive_timeout()));
-    let mut is_idle = true;
-    let mut is_closing = false;
-    let mut is_multiplexing = false;
-    let mut have_streams_run = true;
-    let mut upload_window = UploadWindow::default();
-    let mut window = STREAM_WINDOW;
-    poll_fn(|cx| {
-        // Every `poll_accept` reads, so without a limit this loop would decode all heads before any is handled.
-        if have_streams_run {
-            context.burst.reset();
-        }
-        while let Poll::Ready(accepted) = connection.poll_accept(cx) {
-            let Some((request, respond)) = accepted.transpose()? else { return Poll::Ready(Ok(())) };
-            if !is_multiplexing {
-                is_multiplexing = true;
-                charge.set_multiplexing();
-            }
-            streams.push(Either::Right(box_in_place(|| serve_stream(request, respond, &context))));
-            is_idle = false;
-        }
-        while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
-        have_streams_run = poll_turn(cx).is_ready();
+    builder
+}
 
-        let uploaded = context.uploaded.swap(0, Ordering::Relaxed);
-        let wanted = upload_window.poll_size(cx, uploaded, streams.len() - 1, charge);
-        if !upload_window.cover(streams.len() - 1) {
-            // Further streams get ordinary windows on a new connection.
-            peer.request_shutdown();
+/// What a connection is doing. A new stream makes it `Serving` from any state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Activity {
+    /// At least one request is being handled. The idle timer does not apply.
+    Serving,
+    /// Every response has been passed to h2, which may still be sending the end of one.
+    Flushing,
+    /// No stream is open.
+    Idle,
+}
+
+/// The state of a connection after its handshake, apart from its streams.
+struct Server<'a> {
+    context: &'a ConnectionContext<'a>,
+    upload_window: UploadWindow,
+    connection: h2::server::Connection<Connection, Bytes>,
+    /// The initial stream window that was last announced to the client, in bytes.
+    window: u32,
+    activity: Activity,
+    /// Whether a graceful shutdown has begun. The client may open streams until it has seen the GOAWAY.
+    is_closing: bool,
+    /// Limits the wait for the next request, or for the client to acknowledge the GOAWAY.
+    idle_timer: Pin<&'a mut Sleep>,
+}
+
+impl<'a> Server<'a> {
+    fn new(
+        connection: h2::server::Connection<Connection, Bytes>,
+        context: &'a ConnectionContext<'a>,
+        idle_timer: Pin<&'a mut Sleep>,
+    ) -> Server<'a> {
+        Server {
+            context,
+            upload_window: UploadWindow::default(),
+            connection,
+            window: STREAM_WINDOW,
+            activity: Activity::Idle,
+            is_closing: false,
+            idle_timer,
         }
+    }
+
+    fn begin_stream(&mut self) {
+        if self.activity == Activity::Idle {
+            self.context.charge.set_multiplexing();
+        }
+        self.activity = Activity::Serving;
+    }
+
+    /// Enlarges the flow control windows during a fast upload, and restores them after it.
+    fn resize_window(&mut self, cx: &mut Context<'_>, open_streams: usize) {
+        let uploaded = self.context.uploaded.swap(0, Ordering::Relaxed);
+        let wanted = self.upload_window.poll_size(cx, uploaded, open_streams, self.context.charge);
+        let is_covered = self.upload_window.cover(open_streams);
+        if !is_covered {
+            // Further streams get ordinary windows on a new connection.
+            self.context.peer.request_shutdown();
+        }
+        if wanted == self.window {
+            return;
+        }
+
         // This fails until the client has acknowledged the last change, which wakes this task.
-        if wanted != window && connection.set_initial_window_size(wanted).is_ok() {
-            window = wanted;
-            connection.set_target_window_size(MAX_STREAMS * LARGE_WINDOW);
+        let announced = self.connection.set_initial_window_size(wanted);
+        if announced.is_ok() {
+            self.window = wanted;
+            self.connection.set_target_window_size(MAX_STREAMS * LARGE_WINDOW);
             cx.waker().wake_by_ref();
         }
+    }
 
-        let has_only_placeholder = streams.len() == 1;
-        if !is_idle && has_only_placeholder {
-            is_idle = true;
-            let idle_timeout = if is_closing { limits.send_timeout() } else { limits.keep_alive_timeout() };
-            timer.as_mut().reset(Instant::now() + idle_timeout);
-            if !context.keeps_alive.load(Ordering::Relaxed) {
+    /// Moves towards [`Activity::Idle`] as streams end, and tells the budget, which evicts connections by their state.
+    fn update_activity(&mut self, open_streams: usize) {
+        let ConnectionContext { peer, charge, keeps_alive, .. } = self.context;
+
+        if self.activity == Activity::Serving && open_streams == 0 {
+            self.activity = Activity::Flushing;
+            self.restart_idle_timer();
+            if !keeps_alive.load(Ordering::Relaxed) {
                 peer.request_shutdown();
             }
         }
-        // h2 may still be sending the end of a response.
-        if is_multiplexing && is_idle && !connection.has_streams() {
-            is_multiplexing = false;
+
+        if self.activity == Activity::Flushing && !self.connection.has_streams() {
+            self.activity = Activity::Idle;
             // A client may ignore the GOAWAY.
-            if is_closing || !context.keeps_alive.load(Ordering::Relaxed) {
+            if self.is_closing || !keeps_alive.load(Ordering::Relaxed) {
                 charge.set_closing();
             } else {
                 charge.set_idle();
             }
         }
-        if charge.poll_evicted(cx).is_ready() {
+    }
+
+    fn restart_idle_timer(&mut self) {
+        let limits = &self.context.limits;
+        let idle_timeout = if self.is_closing { limits.send_timeout() } else { limits.keep_alive_timeout() };
+        self.idle_timer.as_mut().reset(Instant::now() + idle_timeout);
+    }
+
+    /// Begins a graceful shutdown when it is `requested` or the connection has been idle for too long.
+    ///
+    /// This is ready only if the connection must be dropped. A graceful shutdown ends when h2 accepts no more streams.
+    fn poll_shutdown(
+        &mut self,
+        cx: &mut Context<'_>,
+        requested: Pin<&mut impl Future<Output = ()>>,
+    ) -> Poll<anyhow::Result<()>> {
+        if self.context.charge.poll_evicted(cx).is_ready() {
+            let reason = if self.activity == Activity::Idle { Reason::NO_ERROR } else { Reason::ENHANCE_YOUR_CALM };
+            self.connection.abrupt_shutdown(reason);
             // The GOAWAY is sent only if that needs no waiting.
-            connection.abrupt_shutdown(if is_multiplexing { Reason::ENHANCE_YOUR_CALM } else { Reason::NO_ERROR });
-            let _sent = connection.poll_closed(cx);
+            let _sent = self.connection.poll_closed(cx);
             return Poll::Ready(Ok(()));
         }
-        let is_expired = is_idle && clock::has_expired(timer.as_mut(), cx);
-        if is_closing && is_expired {
-            return Poll::Ready(Err(anyhow::anyhow!("the client did not acknowledge the GOAWAY")));
+
+        let is_expired = self.activity != Activity::Serving && clock::has_expired(self.idle_timer.as_mut(), cx);
+        if self.is_closing {
+            if is_expired {
+                return Poll::Ready(Err(anyhow::anyhow!("the client did not acknowledge the GOAWAY")));
+            }
+            return Poll::Pending;
         }
-        if !is_closing && (is_expired || shutdown.as_mut().poll(cx).is_ready()) {
-            connection.graceful_shutdown();
-            is_idle = false;
-            is_closing = true;
+
+        if is_expired || requested.poll(cx).is_ready() {
+            self.connection.graceful_shutdown();
+            self.is_closing = true;
+            self.restart_idle_timer();
+            // The GOAWAY is written when the connection is next polled.
             cx.waker().wake_by_ref();
         }
         Poll::Pending
-    })
-    .await
+    }
 }
 
+/// Handles one request and sends its response. Cancels it if the client resets the stream.
 // An `async fn` would hold three copies of the head.
 fn serve_stream(
     request: Request<RecvStream>,
@@ -185,6 +279,7 @@ fn serve_stream(
         let charge = context.charge.open_stream();
         let is_head = head.method == Method::HEAD;
         let began_ns = clock::coarse_ns();
+
         let response = {
             let body = ReceivedBody::http2(stream, &head.headers);
             body.count_large_in(&context.uploaded);
@@ -201,6 +296,7 @@ fn serve_stream(
             })
             .await
         };
+
         // Sending the response takes as long as the client likes.
         drop(head);
         let Some(response) = response else {
@@ -210,16 +306,11 @@ fn serve_stream(
             return;
         };
         context.keeps_alive.store(charge.admits_keep_alive(), Ordering::Relaxed);
+
         let (mut head, body) = response.into_parts();
-        remove_hop_by_hop(&mut head.headers);
-        if !head.headers.contains_key(DATE) {
-            let now = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now()));
-            head.headers.extend(now.map(|now| (DATE, now)));
-        }
-        if let Some(length @ 1..) = body.size_hint().exact() {
-            head.headers.entry(CONTENT_LENGTH).or_insert_with(|| length.into());
-        }
+        prepare_response_headers(&mut head.headers, body.size_hint().exact());
         context.account_for_head(&mut head.headers);
+
         let is_empty = is_head || body.is_end_stream();
         match respond.send_response(Response::from_parts(head, ()), is_empty) {
             Ok(stream) if !is_empty => {
@@ -234,6 +325,19 @@ fn serve_stream(
             Ok(_) => {}
             Err(error) => tracing::debug!(%error, "failed to send an HTTP/2 response"),
         }
+    }
+}
+
+/// Removes the headers that HTTP/2 forbids (RFC 9113 section 8.2.2), and adds `Date` and `Content-Length` if missing.
+fn prepare_response_headers(headers: &mut HeaderMap, body_length: Option<u64>) {
+    remove_hop_by_hop(headers);
+    if !headers.contains_key(DATE)
+        && let Ok(now) = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now()))
+    {
+        headers.insert(DATE, now);
+    }
+    if let Some(length @ 1..) = body_length {
+        headers.entry(CONTENT_LENGTH).or_insert_with(|| length.into());
     }
 }
 
