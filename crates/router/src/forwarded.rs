@@ -59,11 +59,13 @@ impl TrustedProxies {
         if !self.trusts_all_headers(peer.address) {
             return Hop { address, ..peer };
         }
+
         let https = match entries_reversed(headers, "x-forwarded-proto").next() {
             Some(scheme) if scheme.eq_ignore_ascii_case("https") => true,
             Some(scheme) if scheme.eq_ignore_ascii_case("http") => false,
             _ => peer.https,
         };
+
         let reported = entries_reversed(headers, "x-forwarded-port").next().and_then(|port| port.parse().ok());
         let port = match reported {
             Some(port @ 1..) => port,

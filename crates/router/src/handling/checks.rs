@@ -150,10 +150,15 @@ impl<P> RouteChecks<P> {
                     return Err(EarlyResponse::OnDenyList);
                 }
             }
-            Check::Limits(at) | Check::LimitsAfterAccess(at) => {
-                let Some(limits) = policies[at].limits() else { return Ok(None) };
-                let is_after_access = limits.key.as_ref().is_some_and(LimitKey::applies_after_access);
-                return Ok((is_after_access == (check == Check::LimitsAfterAccess(at))).then_some(Pending::Limits(at)));
+            Check::Limits(at) => {
+                if policies[at].limits().is_some_and(|limits| !counts_after_access(limits.key.as_ref())) {
+                    return Ok(Some(Pending::Limits(at)));
+                }
+            }
+            Check::LimitsAfterAccess(at) => {
+                if policies[at].limits().is_some_and(|limits| counts_after_access(limits.key.as_ref())) {
+                    return Ok(Some(Pending::Limits(at)));
+                }
             }
             Check::Preflight => self.check_preflight(request)?,
             Check::Rules(at) => self.check_rules(at, request)?,
@@ -169,6 +174,7 @@ impl<P> RouteChecks<P> {
         if self.shared_host && request.subrequests.last().is_some_and(|last| last.purpose == Purpose::Authentication) {
             return Err(EarlyResponse::SharedHost);
         }
+
         // Redirect before authenticating, so that passwords are never requested in plain text.
         if let Some(to) = &self.to_https
             && !request.info.https
@@ -180,6 +186,7 @@ impl<P> RouteChecks<P> {
         if self.tls_only && !request.tls {
             return Err(EarlyResponse::TlsOnly);
         }
+
         if !self.is_live() {
             return Err(EarlyResponse::PolicyNotLive);
         }
@@ -200,6 +207,8 @@ impl<P> RouteChecks<P> {
         if !cors::is_preflight(cors, request.info.method, request.info.headers) {
             return Ok(());
         }
+
+        // The CORS settings of an inner policy must not answer a client that an outer allow list excludes.
         if cors.gateway_api && (0..at).any(|earlier| self.is_excluded(earlier, request)) {
             return Err(EarlyResponse::NotOnAllowList);
         }
@@ -274,6 +283,7 @@ impl<P> RouteChecks<P> {
             Some(AuthExemption::AcmeChallenges) | None => policy.access_rules(),
         });
         let rules = rules.cloned().collect();
+
         let cors = self.cors_policy().and_then(|at| self.policies()[at].cors());
         let answers_preflights = cors.is_some_and(|cors| cors.gateway_api);
         Some(Access {
@@ -284,6 +294,11 @@ impl<P> RouteChecks<P> {
             destination,
         })
     }
+}
+
+/// Returns whether limits with this key count only the requests that their policy admits.
+fn counts_after_access(key: Option<&LimitKey>) -> bool {
+    key.is_some_and(LimitKey::applies_after_access)
 }
 
 /// Returns the headers without `Authorization`, or `None` if they have no Basic credentials.

@@ -102,47 +102,75 @@ pub fn find_route<'t, F, H: HostSettings, E: Environment<F, H>>(
     if request.method.bytes().any(|byte| byte.is_ascii_lowercase()) {
         return Err(EarlyResponse::LowercaseMethod.into());
     }
+
+    // The proxy answers these itself, so they need neither a live host nor a route.
     if request.is_health_check() {
         return Err(EarlyResponse::HealthCheck.into());
     }
     if !request.tls {
         environment.acme_challenge()?;
     }
+
     if request.is_misdirected() {
         return Err(EarlyResponse::OtherListener.into());
     }
     let path = crate::normalize(request.path).map_err(EarlyResponse::from)?.into_owned();
     let host = request.host.ok_or(EarlyResponse::NoHost)?;
-    let settings = host.host();
-    if settings.is_some_and(|settings| settings.serves_https()) {
-        environment.client_certificate(host)?;
-    } else if request.tls {
-        // This host rejects handshakes or forwards streams, so the connection used another server name.
-        return Err(EarlyResponse::NoHttps.into());
-    } else if settings.and_then(|settings| settings.options()).is_none() {
-        return Err(EarlyResponse::HostNotLive.into());
-    }
+    check_host(request, host, environment)?;
     if path.starts_with(OIDC_PATH_PREFIX) {
         return Err(EarlyResponse::LoginPath.into());
     }
-    let access = |fragment: &Fragment<F>, claim| environment.access(fragment, claim);
-    let route = |method| host.route_by_access(method, &path, request.headers, request.query, request.budget, access);
-    let mut found = route(request.method);
-    // A preflight belongs to the route of the request that it announces, unless a route matches OPTIONS explicitly.
-    if let Some(Ok(announced)) = cors::requested_method(request.method, request.headers).map(|it| it.to_str())
-        && found.as_ref().is_ok_and(|found| !found.as_ref().is_some_and(Found::matches_on_method))
-        && let Ok(Some(other)) = route(announced)
-        && other.built
-        && access(other.fragment, other.claim).is_some_and(|access| access.answers_preflights)
-    {
-        found = Ok(Some(other));
-    }
-    match found {
+
+    match match_route(request, host, &path, environment) {
         Ok(Some(found)) => Ok(MatchedRoute { host, found, path }),
         Ok(None) => Err(EarlyResponse::NoRoute.into()),
         Err(MatchError::Ambiguous) => Err(EarlyResponse::AmbiguousRoute.into()),
         Err(MatchError::OverBudget(error)) => Err(EarlyResponse::OverBudget(error).into()),
     }
+}
+
+/// Fails unless the host is live and may be used on this connection.
+fn check_host<F, H: HostSettings, E: Environment<F, H>>(
+    request: &IncomingRequest<'_, '_, F, H>,
+    host: &MatchedHost<'_, F, H>,
+    environment: &mut E,
+) -> Result<(), E::Response> {
+    let settings = host.host();
+    if settings.is_some_and(|settings| settings.serves_https()) {
+        return environment.client_certificate(host);
+    }
+    if request.tls {
+        // This host rejects handshakes or forwards streams, so the connection used another server name.
+        return Err(EarlyResponse::NoHttps.into());
+    }
+    if settings.and_then(|settings| settings.options()).is_none() {
+        return Err(EarlyResponse::HostNotLive.into());
+    }
+    Ok(())
+}
+
+/// Returns the match for a request with this normalized `path`.
+fn match_route<'t, F, H: HostSettings>(
+    request: &IncomingRequest<'_, 't, F, H>,
+    host: &'t MatchedHost<'t, F, H>,
+    path: &str,
+    environment: &impl Environment<F, H>,
+) -> Result<Option<Found<'t, F>>, MatchError> {
+    let access = |fragment: &Fragment<F>, claim| environment.access(fragment, claim);
+    let route = |method| host.route_by_access(method, path, request.headers, request.query, request.budget, access);
+    let found = route(request.method)?;
+
+    // A preflight belongs to the route of the request that it announces, unless a route matches OPTIONS explicitly.
+    if let Some(announced) = cors::requested_method(request.method, request.headers)
+        && let Ok(announced) = announced.to_str()
+        && !found.as_ref().is_some_and(Found::matches_on_method)
+        && let Ok(Some(other)) = route(announced)
+        && other.built
+        && access(other.fragment, other.claim).is_some_and(|access| access.answers_preflights)
+    {
+        return Ok(Some(other));
+    }
+    Ok(found)
 }
 
 impl<F, H: HostSettings> IncomingRequest<'_, '_, F, H> {
@@ -157,6 +185,7 @@ impl<F, H: HostSettings> IncomingRequest<'_, '_, F, H> {
         if !host.is_catch_all() {
             return false;
         }
+
         // Load balancers probe by IP address.
         let is_address = self.name == "_" || self.name.starts_with('[') || self.name.parse::<Ipv4Addr>().is_ok();
         if is_address || !host.options().routes_health_checks {

@@ -207,12 +207,16 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
             }
             first => Ok(first),
         };
+
+        // Most paths have only one interpretation.
         let as_written = first(written)?;
         if ambiguity::is_plain(written.path()) {
             let Some(selected) = as_written else { return Ok(None) };
             self.check_aliases(written, selected, &may_replace)?;
             return Ok(Some(selected.entry.found(written, None)));
         }
+
+        // Select between the route of the path as written and that of the path with its slashes merged.
         let merged = ambiguity::merged(written.path());
         let merged = written.with_path(&merged);
         let as_merged = if merged.path() == written.path() { as_written } else { first(&merged)? };
@@ -222,16 +226,19 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
             (Some(one), None) => (one, None),
             (None, None) => return Ok(None),
         };
+
+        // A backend may read the path in any of these ways, and none may bypass the checks of another route.
         let pattern = selected.entry.rule().pattern();
         for interpretation in ambiguity::interpretations(written.path()).ok_or(MatchError::Ambiguous)? {
             written.budget.check()?;
             let request = written.with_path(&interpretation);
-            if pattern.is_some_and(|pattern| {
-                request.encodings().any(|path| pattern.excludes(path, written.budget) != Ok(false))
-            }) {
+            if let Some(pattern) = pattern
+                && request.encodings().any(|path| pattern.excludes(path, written.budget) != Ok(false))
+            {
                 return Err(MatchError::Ambiguous);
             }
             self.check_aliases(&request, selected, &may_replace)?;
+
             let other = if interpretation == written.path() { as_written } else { first(&request)? };
             let Some(other) = other else { continue };
             let conflicts = match other.order(selected) {

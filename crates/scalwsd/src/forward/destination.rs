@@ -141,7 +141,10 @@ impl Balancer {
             _ => false,
         };
         // A single share needs no lookup, unless it has weight 0.
-        if let [(1.., _)] = *shares.0 { None } else { (0..affinities.len()).find(has_session) }
+        if let [(1.., _)] = *shares.0 {
+            return None;
+        }
+        (0..affinities.len()).find(has_session)
     }
 
     pub(super) fn select<'a>(&'a self, pool: &'a Pool, share: usize, info: &RequestInfo<'_>) -> Destination<'a> {
@@ -185,9 +188,17 @@ impl Canary {
     }
 
     pub(super) fn matches(&self, info: &RequestInfo<'_>, main: &Balancer) -> Result<bool, OverBudget> {
-        Ok(match self.rule.decide(info)? {
-            _ if self.sticky && main.has_session(info) => false,
-            _ if self.sticky && self.balancer.has_session(info) => true,
+        let decision = self.rule.decide(info)?;
+
+        // A client with a session stays where it is, whatever the rule says.
+        if self.sticky && main.has_session(info) {
+            return Ok(false);
+        }
+        if self.sticky && self.balancer.has_session(info) {
+            return Ok(true);
+        }
+
+        Ok(match decision {
             CanaryDecision::Main => false,
             CanaryDecision::Canary => true,
             CanaryDecision::Weighted { weight, total } => rand::random_ratio(weight, total),

@@ -85,9 +85,11 @@ impl<'a> ForwardContext<'a> {
         source: &RequestSource<'_>,
     ) -> Response<ResponseBody> {
         let (mut body, progress) = RequestBody::new(body, self.forward.body_bytes);
+        // A client must not use trailers to supply the headers that the configuration controls.
         let of_fleet = source.listener_headers().flat_map(HeaderEdits::names);
         body.strip_trailers(of_fleet.chain(self.forward.request_header_names()).chain(self.evaluation.reserved()));
         record.progress = progress;
+
         let mut plan = match self.plan(head, source).await {
             Ok(plan) => plan,
             Err(error) => return denied(record, error.into()),
@@ -95,6 +97,8 @@ impl<'a> ForwardContext<'a> {
         if let Some(series) = plan.destination.service.and_then(|service| self.series.of_backend(service)) {
             record.series = Some(series.clone());
         }
+
+        // The block drops the request before the wait for an error page.
         let result = {
             let mut request = Request::new(body);
             match self.prepare(head, &mut request, source, &mut plan, &mut record) {
@@ -119,21 +123,24 @@ impl<'a> ForwardContext<'a> {
         version: Version,
     ) -> Either<Ready<Response<ResponseBody>>, BoxFuture<'a, Response<ResponseBody>>> {
         record.end_upstream();
+
         // An error page would need another connection.
         let page = if self.charge.is_evicted() { None } else { plan.page.take() };
         let pages = self.forward.options().error_pages.as_ref().zip(page);
+
         let error = match result {
             Ok(mut upstream) => {
                 upstream.charge_to(self.charge);
-                return match pages.filter(|(pages, _)| pages.intercepts(upstream.response.status())) {
-                    Some((pages, request)) => {
-                        Either::Right(pages.replace(upstream, *request, record, self.charge).boxed())
-                    }
-                    None => Either::Left(ready(self.respond(upstream, plan, record))),
-                };
+                if let Some((pages, request)) = pages
+                    && pages.intercepts(upstream.response.status())
+                {
+                    return Either::Right(pages.replace(upstream, *request, record, self.charge).boxed());
+                }
+                return Either::Left(ready(self.respond(upstream, plan, record)));
             }
             Err(error) => error,
         };
+
         record.explain(error.to_string());
         let status = plan.destination.status_of(&error);
         // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14), or the connection's memory is needed.
@@ -144,12 +151,17 @@ impl<'a> ForwardContext<'a> {
             }
             response
         };
-        let Some((pages, request)) = pages.filter(|(pages, _)| pages.has(status)) else {
-            return Either::Left(ready(close_if_needed(local_response(record, error.reason(), status))));
-        };
-        Either::Right(pages.page(error.reason(), status, *request, record, self.charge).map(close_if_needed).boxed())
+
+        if let Some((pages, request)) = pages
+            && pages.has(status)
+        {
+            let page = pages.page(error.reason(), status, *request, record, self.charge);
+            return Either::Right(page.map(close_if_needed).boxed());
+        }
+        Either::Left(ready(close_if_needed(local_response(record, error.reason(), status))))
     }
 
+    /// Selects the destination, and keeps what the response needs from the original request.
     async fn plan(&self, head: &Parts, source: &RequestSource<'_>) -> Result<Plan<'a>, router::OverBudget> {
         let info = source.request_info(head, self.path, self.captures, self.budget);
         Ok(Plan {
@@ -172,6 +184,7 @@ impl<'a> ForwardContext<'a> {
     ) -> Result<(), SendError> {
         let forward = self.forward;
         let options = self.forward.options();
+
         // Templates refer to the original request, so expand them before modifying it.
         let info = source.request_info(head, self.path, self.captures, self.budget);
         let share = forward.share_changes(plan.destination.share);
@@ -180,33 +193,43 @@ impl<'a> ForwardContext<'a> {
         let computed = expand_headers(&options.computed_headers, &info);
         let of_policies = self.evaluation.request_headers(&info);
         let copies: Vec<_> = options.mirrors.iter().filter_map(|mirror| mirror.prepare(&info, source)).collect();
+        // A template that exceeded the budget is incomplete.
         if let Err(error) = self.budget.check() {
             return Err(SendError::new(Reason::RegexBudget, StatusCode::BAD_REQUEST, error.to_string()));
         }
+
         *request.method_mut() = head.method.clone();
         *request.uri_mut() = Uri::from(target.ok_or_else(SendError::invalid_request)?);
         *request.headers_mut() = std::mem::take(&mut head.headers);
         // The extensions hold the original case of the header names.
         *request.extensions_mut() = std::mem::take(&mut head.extensions);
+
         let headers = request.headers_mut();
         let http2 = plan.destination.pool.is_ok_and(|pool| pool.protocol == UpstreamProtocol::H2);
         record.id = Some(headers::prepare_request(headers, source, http2));
+        // HTTP/2 names the host in `:authority` (RFC 9113 section 8.3.1), and HTTP/1.0 may not name it at all.
         if head.version == Version::HTTP_2 || !headers.contains_key(HOST) {
-            headers
-                .insert(HOST, source.authority.written.as_str().try_into().map_err(|_| SendError::invalid_request())?);
+            let authority = source.authority.written.as_str().try_into().map_err(|_| SendError::invalid_request())?;
+            headers.insert(HOST, authority);
         }
+
+        // The request for an error page is built before the route's header changes, which may add credentials.
         match forward.error_pages(source.subrequests) {
             Some(pages) if plan.destination.is_fallback => pages.set_fallback_headers(head, headers),
             Some(pages) => plan.page = pages.request(head, headers, self.evaluation),
             None => {}
         }
         self.change_headers(headers, source, share, host, &computed, &of_policies);
+
+        // A request that declares too large a body is not mirrored either.
         if request.body().size_hint().lower() > forward.body_bytes {
             return Err(BodyError::TooLarge.into());
         }
         for copy in copies {
             copy.send_after(request, source);
         }
+
+        // HTTP/2 has no `Upgrade` (RFC 9113 section 8.6). Any other offer can be ignored, but WebSocket cannot work.
         let declined = if http2 { plan.upgrade.take() } else { None };
         if declined.is_some_and(|upgrade| upgrade.is_websocket()) {
             return Err(SendError::new(
@@ -249,6 +272,7 @@ impl<'a> ForwardContext<'a> {
         self.evaluation.set_identity(headers);
     }
 
+    /// Sends the prepared request to its pool if the budget has room for it, and returns the head of the response.
     async fn send(
         &self,
         request: &mut Request<RequestBody>,
@@ -265,11 +289,7 @@ impl<'a> ForwardContext<'a> {
             return Err(SendError::nearly_full());
         }
 
-        let options = self.forward.options();
-        // The route may have enlarged the head, which is also held encoded. A step of the budget is one expanded byte.
-        let copies = 2 + options.mirrors.len() as u64 + u64::from(plan.page.is_some());
-        let head = copies * headers::request_memory(request.uri(), request.headers());
-        let head = head + self.evaluation.memory() + self.budget.used() as u64;
+        let head = self.head_memory(request, plan);
         if !self.charge.admits_head(head) {
             return Err(SendError::evicted());
         }
@@ -283,39 +303,53 @@ impl<'a> ForwardContext<'a> {
             // Boxed to keep the future small for requests without a body.
             Box::pin(buffer(request, &pool.account, self.charge, deadline)).await?;
         }
-        let strategy = plan.destination.strategy;
-        let retry = &options.retry;
-        let head_bytes = options.head_bytes;
+
+        // The attempts borrow the record as their observer, so they cannot also borrow its peer.
         let peer = Arc::clone(&record.peer);
-        // The error backend is another server, which does not expect the header.
-        let version = if plan.destination.is_fallback { None } else { self.proxy_protocol };
-        let header = version.map(|version| {
-            Box::new(ProxyHeader { version, client: source.client_socket(), local: source.local, port: source.port })
-        });
-        let client = Some(Client { address: source.client, pinned: &peer.pinned, proxy_header: header.as_deref() });
-        let retries = *retries;
-        let charge = self.charge;
-        let keep_alive_ms = source.options.backend_idle_ms.unwrap_or(DEFAULT_IDLE_MS);
+        let header = self.proxy_header(plan, source);
+        let options = self.forward.options();
         let attempts = Attempts {
             pool,
-            strategy,
+            strategy: plan.destination.strategy,
             timeouts,
             deadline,
-            retry,
-            retries,
+            retry: &options.retry,
+            retries: *retries,
             slow_start_seconds: options.slow_start_seconds,
             eject_after_errors: options.eject_after_errors,
-            head_bytes,
-            keep_alive_ms,
+            head_bytes: options.head_bytes,
+            keep_alive_ms: source.options.backend_idle_ms.unwrap_or(DEFAULT_IDLE_MS),
             progress,
-            client,
-            charge,
+            client: Some(Client { address: source.client, pinned: &peer.pinned, proxy_header: header.as_deref() }),
+            charge: self.charge,
         };
         let upstream = attempts.run(request, record).await?;
-        if long_lived::is_response(request.method(), &upstream.response) && !charge.admits_long_lived() {
+
+        // Some exchanges turn out to be long-lived only by their response.
+        if long_lived::is_response(request.method(), &upstream.response) && !self.charge.admits_long_lived() {
             return Err(SendError::nearly_full());
         }
         Ok(upstream)
+    }
+
+    /// Returns the bytes that the head of a prepared request holds until its response begins.
+    fn head_memory(&self, request: &Request<RequestBody>, plan: &Plan<'_>) -> u64 {
+        // The route may have enlarged the head, which is also held encoded, by each mirror and for an error page.
+        let copies = 2 + self.forward.options().mirrors.len() as u64 + u64::from(plan.page.is_some());
+        let heads = copies * headers::request_memory(request.uri(), request.headers());
+
+        // A step of the budget is one expanded byte.
+        heads + self.evaluation.memory() + self.budget.used() as u64
+    }
+
+    /// Returns the PROXY protocol header with which a connection for this request starts, if any.
+    fn proxy_header(&self, plan: &Plan<'_>, source: &RequestSource<'_>) -> Option<Box<ProxyHeader>> {
+        // The error backend is another server, which does not expect the header.
+        if plan.destination.is_fallback {
+            return None;
+        }
+        let version = self.proxy_protocol?;
+        Some(Box::new(ProxyHeader { version, client: source.client_socket(), local: source.local, port: source.port }))
     }
 }
 
@@ -332,6 +366,7 @@ async fn buffer(
         Some(deadline) => tokio::time::timeout_at(deadline, buffering).await.map_err(|_| BodyError::TimedOut)??,
         None => buffering.await?,
     }
+
     let length = request.body().size_hint().lower();
     request.headers_mut().insert(CONTENT_LENGTH, length.into());
     request.headers_mut().remove(TRAILER);

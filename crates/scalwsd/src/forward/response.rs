@@ -15,6 +15,7 @@ use crate::upstream::UpstreamResponse;
 const X_ACCEL_REDIRECT: HeaderName = HeaderName::from_static("x-accel-redirect");
 
 impl ForwardContext<'_> {
+    /// Applies the route's changes to the response head. The body keeps the record and the connection until it ends.
     pub(super) fn respond(
         &self,
         UpstreamResponse { mut response, connection, deadline }: UpstreamResponse,
@@ -27,6 +28,7 @@ impl ForwardContext<'_> {
         if let Some(share) = self.forward.share_changes(plan.destination.share) {
             share.response_headers.apply_exact(response.headers_mut());
         }
+
         if let (Some(session), Ok(pool)) = (plan.destination.session, plan.destination.pool)
             // A session that is bound to the cluster IP would lose its member for good.
             && !pool.is_cluster_ip(connection.member())
@@ -37,10 +39,12 @@ impl ForwardContext<'_> {
             }
             response.headers_mut().append(name, value);
         }
+
         if plan.destination.is_fallback {
             record.reason = Some(Reason::NoEndpoints);
             record.explain("the pool has no members; using the error backend");
         }
+
         let idle_ms = self.forward.timeouts.idle_ms;
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             let Some(requested) = plan.upgrade else {
@@ -49,10 +53,12 @@ impl ForwardContext<'_> {
             };
             return requested.open(InFlight { record, connection }, response, idle_ms);
         }
+
         record.set_status(response.status());
         if response.headers().contains_key(X_ACCEL_REDIRECT) {
             record.explain("X-Accel-Redirect is not supported and was removed");
         }
+
         let buffered =
             self.forward.options().buffer_response && !response.body().is_end_stream() && is_request_sent(&record);
         for_client(match plan.destination.pool {

@@ -24,15 +24,18 @@ pub(super) async fn run(
     charge: &Charge,
 ) -> Response<ResponseBody> {
     evaluation.redact(&mut head.headers);
+
     let Routed { route, found, path, budget, .. } = routed;
     let captures = found.captures.as_ref();
-    let own = match &route.action {
+    let local = match &route.action {
         Action::Forward(forward) => {
             let series = &found.fragment.payload().series;
             let covered = found.covered;
             let proxy_protocol = route.proxy_protocol;
             let context =
                 ForwardContext { forward, proxy_protocol, path, covered, captures, budget, evaluation, series, charge };
+
+            // A gRPC-Web call reaches the backend as gRPC, and its response is converted back.
             let call = if found.fragment.is_grpc() { grpc_web::convert_request(head, &mut body) } else { None };
             let response = context.run(record, head, body, source).await;
             return match call {
@@ -61,5 +64,5 @@ pub(super) async fn run(
             Denial::new(Reason::Misdirected, StatusCode::MISDIRECTED_REQUEST, "the route does not serve HTTP")
         }
     };
-    denied(record, own)
+    denied(record, local)
 }

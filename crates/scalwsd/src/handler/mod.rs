@@ -23,7 +23,7 @@ use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
 use crate::protocol::compression;
 use crate::protocol::headers::subrequest::Subrequest;
 use crate::protocol::headers::{HeaderEdits, RequestSource, request_memory};
-use crate::protocol::validate::{self, Rejection};
+use crate::protocol::validate::{self, Authority, Rejection};
 use crate::snapshot::route::Action;
 use crate::snapshot::{Listener, ListenerOptions, MatchedHost, Snapshot};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
@@ -118,14 +118,16 @@ impl Handler {
         let snapshot = self.proxy.snapshot.load_full();
         let listener = &**snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by);
         let options = &listener.options;
+
         let client = peer.first_hop(&options.forwarding, &head.headers);
+        // Login cookies are for the proxy alone, so no variable, service or backend sees them.
         if let Some(cookies) = LoginCookies::take(&mut head.headers) {
             head.extensions.insert(cookies);
         }
         let mut record = self.begin(peer, client, head, &body, charge, options);
 
         let sni_host = routing::sni_host(&snapshot, peer);
-        let authority = match rejection.map_or_else(|| validate::check(head, peer.tls), Err) {
+        let authority = match validate_head(head, peer, rejection) {
             Ok(authority) => authority,
             Err(rejection) => {
                 let host_options = sni_host.as_ref().map(MatchedHost::options).unwrap_or_default();
@@ -141,6 +143,7 @@ impl Handler {
         if let Some(host) = &host {
             record.set_host(host.name());
         }
+
         let mut decoration = Decoration::new(options, host.as_ref().or(sni_host.as_ref()), client, head);
         let routed = match routing::route(
             &snapshot,
@@ -171,6 +174,8 @@ impl Handler {
         let certificate = routed.client_auth.as_ref().map(|result| &result.headers);
         let mut source = peer.request_source(client, &authority, &options.forwarding, head.version, certificate);
         source.subrequests = &subrequests;
+
+        // These read the client's headers, so they come before the action, which moves them into the upstream request.
         let mut evaluation = PolicyEvaluation::new(&routed.route.checks, &head.headers);
         let computed = {
             let info = source.request_info(head, &routed.path, None, &budget);
@@ -179,6 +184,7 @@ impl Handler {
         source.computed_headers = computed.as_ref().map(|computed| &computed.for_services);
         let compression = routed.route.compression().or(options.compression.as_ref());
         let encoding = compression.and_then(|settings| compression::negotiate(settings, head));
+
         let mut login_cookies = Vec::new();
         let response = match admit(&routed, &source, head, &mut body, &mut evaluation, &mut record, charge).await {
             Ok(()) => {
@@ -219,6 +225,14 @@ impl Handler {
         let login_cookies = head.extensions.get().map_or(0, LoginCookies::memory);
         record.head_memory = charge.reserve_head(request_memory(&head.uri, &head.headers) + login_cookies);
         record
+    }
+}
+
+/// Returns the authority of a request, unless its framing was rejected or its head is malformed.
+fn validate_head(head: &Parts, peer: &Peer, framing: Option<Rejection>) -> Result<Authority, Rejection> {
+    match framing {
+        Some(rejection) => Err(rejection),
+        None => validate::check(head, peer.tls),
     }
 }
 
@@ -300,10 +314,13 @@ async fn admit(
     let Routed { route, found, path, .. } = routed;
     let info = source.request_info(head, path, found.captures.as_ref(), routed.budget);
     evaluation.expand_response_headers(&info);
+
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
     let login_cookies = head.extensions.get();
     let fragment = found.fragment.name();
     let request = PolicyInput { info, source, host: routed.host, fragment, rewrites_path, login_cookies, charge };
+
+    // `None` means that the request was evicted, or that there is no memory for it to wait.
     let decided = if route.checks.policies().is_empty() {
         // Nothing waits, so the request needs no further accounting.
         Some(evaluation.decide(&request, body, &mut record.slots).await)
@@ -320,6 +337,7 @@ async fn admit(
             None
         }
     };
+
     record.id = evaluation.request_id();
     // No result is reliable once the budget is spent.
     routed.budget.check()?;

@@ -85,12 +85,16 @@ pub(super) fn route<'a>(
     budget: &'a MatchBudget,
     record: &mut RequestRecord,
 ) -> Result<Routed<'a>, Unrouted> {
+    // A connection can outlive the configuration under which it was accepted.
     if !matches!((&listener.protocol, peer.tls), (Protocol::Http, false) | (Protocol::Tls(..), true)) {
         let why = "the protocol of the port has changed";
         return Err(Unrouted::Connection(Rejection { status: StatusCode::MISDIRECTED_REQUEST, why }));
     }
+
     let mut state = ProxyState { snapshot, peer, request, client_auth: None };
     let MatchedRoute { host, found, path } = router::find_route(request, &mut state)?;
+
+    // A request counts for its fragment even if that is not live.
     if record.telemetry().access_log.is_on() {
         record.fragment = Some(found.fragment.name().clone());
     }
@@ -123,6 +127,7 @@ impl router::Environment<Routes, Host> for ProxyState<'_, '_> {
         // A client without SNI has not chosen the catch-all, whose settings must not affect other hosts.
         let ignores_catch_all = self.peer.server_name.is_empty() && required.is_none();
         let of_sni = if ignores_catch_all { None } else { self.request.sni_host.and_then(client_auth_of) };
+
         let presented = self.peer.client_auth.as_deref();
         self.client_auth = client_auth::admit(required, of_sni, presented).map_err(Unrouted::Connection)?;
         Ok(())

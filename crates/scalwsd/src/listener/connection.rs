@@ -112,6 +112,7 @@ async fn serve(
         charge,
         stop,
     } = *accepted;
+
     let limits = accepted_by.options.clients;
     let stream = ClientStream::new(first, socket, &limits, &charge);
     let peer = Arc::new(Peer {
@@ -127,6 +128,7 @@ async fn serve(
         _open: open,
     });
     let handler = Handler { proxy, accepted_by, draining: stop };
+
     let result = match version {
         Version::Http1 => {
             let connection = Connection::new(stream).with_input_charge(&charge);
@@ -152,6 +154,7 @@ async fn serve(
             Box::pin(http2::serve(stream, context)).await
         }
     };
+
     if let Err(error) = result {
         tracing::debug!(%error, %client, "client connection failed");
     }

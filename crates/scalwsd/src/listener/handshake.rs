@@ -66,6 +66,7 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
     let Protocol::Tls(termination, unknown) = &snapshot.listeners.get(&accepted.listener)?.protocol else {
         return None;
     };
+
     let host = snapshot.router.find_host(accepted.listener, name);
     let host = host.filter(|host| !matches!(unknown, Handshake::Terminate { .. }) || !is_unrouted_stream(host));
     let handshake = match &host {
@@ -77,6 +78,7 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
         // Never fall back to another host.
         Some(host) => host.host()?.handshake()?,
     };
+
     let server = match handshake {
         Handshake::Terminate { certificates, client_auth } => {
             let server = if name.is_empty() {
@@ -92,6 +94,8 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
         Handshake::Close => return Some(Decision::Close),
         Handshake::Refuse => return None,
     };
+
+    // What remains is a TLS stream, which is routed before the handshake continues.
     let mark = hello.alpn().and_then(|mut protocols| protocols.find_map(TlsMark::parse));
     let stream = Stream::route(proxy, &snapshot, accepted, Some(name), mark);
     Some(stream.map_or(Decision::Close, |stream| Decision::Stream { stream: Box::new(stream), server }))
@@ -151,6 +155,7 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
         let name = name.strip_suffix('.').unwrap_or(name);
         (decide(proxy, accepted, &hello, name), Box::from(name))
     };
+
     match decision {
         Some(Decision::Http { server, client_auth }) => {
             let handshake = server.accept(hello, socket).await;

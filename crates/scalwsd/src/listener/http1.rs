@@ -83,20 +83,31 @@ async fn serve_requests(
     let mut timer = pin!(sleep(limits.header_timeout()));
     let mut is_in_head = true;
     let mut is_subscribed = false;
+
     loop {
         let next_head = poll_fn(|cx| {
             if let Poll::Ready(head) = connection.poll_head(cx, limits.head_bytes, head::parse_request) {
                 return Poll::Ready(head.ok());
             }
+
+            // The first byte of a request replaces the keep-alive timeout with the header timeout.
             if !is_in_head && connection.has_input() {
                 is_in_head = true;
                 timer.as_mut().reset(Instant::now() + limits.header_timeout());
             }
+
             // Polling `stopped` takes a lock that connections share. Once is enough, because the task stays the same.
-            let is_due = !std::mem::replace(&mut is_subscribed, true) || handler.is_draining();
-            let is_over = (is_due && shutdown.as_mut().poll(cx).is_ready()) || clock::has_expired(timer.as_mut(), cx);
-            if is_over { Poll::Ready(None) } else { Poll::Pending }
+            let polls_shutdown = !is_subscribed || handler.is_draining();
+            is_subscribed = true;
+            if polls_shutdown && shutdown.as_mut().poll(cx).is_ready() {
+                return Poll::Ready(None);
+            }
+            if clock::has_expired(timer.as_mut(), cx) {
+                return Poll::Ready(None);
+            }
+            Poll::Pending
         });
+
         let next = match next_head.await {
             Some(Ok(head)) => {
                 // Boxed, so that an idle connection does not hold the state of a request.
@@ -109,10 +120,13 @@ async fn serve_requests(
             None => Next::Close,
         };
         charge.set_idle();
+
+        // The next request starts where the body of this one ends.
         if next != Next::Request || !poll_fn(|cx| connection.poll_body_end(cx)).await {
             Box::pin(shut_down(connection, next != Next::Close)).await;
             return Ok(());
         }
+
         is_in_head = false;
         timer.as_mut().reset(Instant::now() + limits.keep_alive_timeout());
     }
@@ -138,22 +152,26 @@ fn exchange(
             may_withhold_body: expects_continue && body.is_some(),
             is_rejected: framing.is_err(),
         };
+
         // botocore misreads its next response if it gets no 100 for an empty body.
         if expects_continue && body.is_none() {
             connection.write_out(&mut CONTINUE.to_vec()).await?;
         }
+
         let mut memory = charge.reserve(Cost::REQUEST_BYTES);
         let mut response = {
             let handling = pin!(handler.handle(peer, charge, &mut head, ReceivedBody::http1(body), framing.err()));
             while_connected(connection, handling).await?
         };
         drop(head);
+
         let mut out = Vec::new();
         let watched = connection.clone();
         let is_readable = connection.begin_response(&mut out);
         if let ResponseBody::Upgrade(_) = response.body() {
             return Box::pin(upgrade(connection, out, response)).await;
         }
+
         memory.resize(Cost::REQUEST_BYTES + excess_memory(response.headers()));
         let is_persistent = is_readable && !handler.is_draining() && !charge.is_evicted() && charge.admits_keep_alive();
         let writing = pin!(respond(connection, &mut out, &mut response, &client, is_persistent));
@@ -188,6 +206,7 @@ async fn respond(
         None if client.version == Version::HTTP_10 => Some(Framing::UntilClose),
         None => Some(Framing::Chunked),
     };
+
     let is_until_close = framing == Some(Framing::UntilClose);
     let is_refused = has_token(response.headers(), &CONNECTION, "close")
         || (client.may_withhold_body && !status.is_success())
@@ -197,6 +216,7 @@ async fn respond(
         let token = if keep_alive { "keep-alive" } else { "close" };
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static(token));
     }
+
     // A short body is copied behind the head.
     out.reserve(HEAD_CAPACITY + length.unwrap_or(0).min(4096) as usize);
     encode::response(out, response, client.version, framing);
@@ -205,8 +225,10 @@ async fn respond(
         connection.write_out(out).await?;
         return Ok(client.next(keep_alive));
     };
+
     let has_trailers = client.accepts_trailers && framing == Framing::Chunked;
     let declared = if has_trailers { encode::declared_trailers(response.headers()) } else { Vec::new() };
+    // Without a length or chunks, only a reset tells the client that the body is incomplete.
     if is_until_close {
         connection.set_reset_on_close(true)?;
     }

@@ -15,14 +15,14 @@ mod upload_window;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::TcpListener as StdListener;
+use std::net::{SocketAddr, TcpListener as StdListener};
 use std::sync::Arc;
 use std::time::Duration;
 
 use config::{ListenerName, Transport};
 use process::sockets::KeeperError;
 use proxy_api::admin::codes;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -104,6 +104,7 @@ impl Listeners {
             Sockets::Keeper(keeper) => keeper.listen(transport, name.port).await?,
             Sockets::Own => process::sockets::bind(transport, name.port).map_err(bind_error)?,
         };
+
         let proxy = Arc::clone(&self.proxy);
         let (stop, stopping) = watch::channel(false);
         let accepting = match name.transport {
@@ -166,6 +167,7 @@ fn keeper_transport(name: ListenerName) -> process::sockets::Transport {
     }
 }
 
+/// Accepts connections until `stop` becomes `true`.
 async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, stop: watch::Receiver<bool>) {
     let mut backoff = BACKOFF_MIN;
     loop {
@@ -175,35 +177,11 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
             () = shutdown::stopped(&stop) => return,
             result = listener.accept() => result,
         };
+
         match result {
             Ok((stream, client)) => {
                 backoff = BACKOFF_MIN;
-                if socket::configure(&stream).is_err() {
-                    // The client has already disconnected.
-                    continue;
-                }
-                let Some(accepted_by) = proxy.snapshot.load().listeners.get(&name).cloned() else { continue };
-                proxy.metrics().connections.inc();
-                let open = proxy.connections.track();
-                let stop = stop.clone();
-                let accepted = Box::new(Accepted {
-                    client,
-                    listener: name,
-                    accepted_by,
-                    proxy_protocol_port: None,
-                    client_auth: None,
-                    server_name: Box::default(),
-                    local: stream.local_addr().ok(),
-                    open,
-                    charge: proxy.budget.accept(client.ip()),
-                    stop,
-                });
-                let stream = MeteredStream::new(stream, &accepted.charge);
-                if accepted.accepted_by.options.proxy_protocol.contains(client.ip()) {
-                    accepted.charge.spawner().spawn(serve_proxy_protocol(Arc::clone(&proxy), stream, accepted));
-                } else {
-                    serve(Arc::clone(&proxy), stream, accepted);
-                }
+                start_connection(&proxy, name, stream, client, &stop);
             }
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
@@ -217,6 +195,45 @@ async fn accept(proxy: Arc<Proxy>, name: ListenerName, listener: TcpListener, st
     }
 }
 
+/// Charges a new connection to the budget and spawns its task.
+fn start_connection(
+    proxy: &Arc<Proxy>,
+    listener: ListenerName,
+    stream: TcpStream,
+    client: SocketAddr,
+    stop: &watch::Receiver<bool>,
+) {
+    if socket::configure(&stream).is_err() {
+        // The client has already disconnected.
+        return;
+    }
+    // A reload may have removed the listener before its accept loop stops.
+    let Some(accepted_by) = proxy.snapshot.load().listeners.get(&listener).cloned() else { return };
+
+    proxy.metrics().connections.inc();
+    let open = proxy.connections.track();
+    let accepted = Box::new(Accepted {
+        client,
+        listener,
+        accepted_by,
+        proxy_protocol_port: None,
+        client_auth: None,
+        server_name: Box::default(),
+        local: stream.local_addr().ok(),
+        open,
+        charge: proxy.budget.accept(client.ip()),
+        stop: stop.clone(),
+    });
+    let stream = MeteredStream::new(stream, &accepted.charge);
+
+    if accepted.accepted_by.options.proxy_protocol.contains(client.ip()) {
+        accepted.charge.spawner().spawn(serve_proxy_protocol(Arc::clone(proxy), stream, accepted));
+    } else {
+        serve(Arc::clone(proxy), stream, accepted);
+    }
+}
+
+/// Spawns the task that serves a connection with the protocol of its listener.
 fn serve(proxy: Arc<Proxy>, stream: MeteredStream, accepted: Box<Accepted>) {
     let spawner = accepted.charge.spawner();
     match accepted.accepted_by.protocol {
@@ -233,6 +250,7 @@ async fn serve_proxy_protocol(proxy: Arc<Proxy>, mut stream: MeteredStream, mut 
         () = shutdown::stopped(&accepted.stop) => return,
         () = accepted.charge.evicted() => return,
     };
+
     match header {
         Ok(Some(proxy_protocol::ProxyHeader { client, port })) => {
             accepted.charge.set_client(client.ip());

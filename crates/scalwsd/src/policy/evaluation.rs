@@ -28,6 +28,14 @@ pub struct PolicyEvaluation<'a> {
     has_valid_token: bool,
 }
 
+/// The claim of a valid token by which the limits of a policy count.
+#[derive(Clone, Copy)]
+struct CountedClaim {
+    /// The index of the policy.
+    policy: usize,
+    hash: u64,
+}
+
 impl<'a> PolicyEvaluation<'a> {
     /// Prepares to run `checks` for a request with these headers.
     pub fn new(checks: &'a RouteChecks, headers: &HeaderMap) -> PolicyEvaluation<'a> {
@@ -85,20 +93,21 @@ impl<'a> PolicyEvaluation<'a> {
             blocked: &input.source.options.blocked,
             body_length: body.length(),
         };
-        // The index of the last policy whose limits count by a claim of a valid token, and the hash of that claim.
-        let mut claim = None;
+
+        // One claim is enough, because the limits that count by it directly follow the authentication of their policy.
+        let mut claim: Option<CountedClaim> = None;
         for check in checks.order() {
             match checks.run(check, &request)? {
                 None => {}
                 Some(Pending::Limits(at)) => {
+                    let Some(limits) = &checks.policies()[at].payload.limits else { continue };
                     let RequestInfo { client: address, headers, .. } = input.info;
-                    let claim = claim.filter(|(policy, _)| *policy == at).map(|(_, hash)| hash);
+                    let claim = claim.filter(|claim| claim.policy == at).map(|claim| claim.hash);
                     let request = Counted { address, headers, claim, fragment: input.fragment };
-                    if let Some(limits) = &checks.policies()[at].payload.limits {
-                        slots.extend(limits.take(request, clock::now_ns())?);
-                        if limits.is_fleet_wide() {
-                            Box::pin(limits.take_in_fleet(request)).await?;
-                        }
+
+                    slots.extend(limits.take(request, clock::now_ns())?);
+                    if limits.is_fleet_wide() {
+                        Box::pin(limits.take_in_fleet(request)).await?;
                     }
                 }
                 // Boxed to keep the future small for requests that need no credentials.
@@ -114,10 +123,11 @@ impl<'a> PolicyEvaluation<'a> {
         at: usize,
         input: &PolicyInput<'_>,
         body: &mut UnreadBody,
-        claim: &mut Option<(usize, u64)>,
+        claim: &mut Option<CountedClaim>,
     ) -> Result<(), Denial> {
         let policy = &self.checks.policies()[at];
         let one_suffices = policy.has_alternatives();
+
         let mut has_passed = false;
         let mut denied = None;
         for authenticator in &policy.payload.authenticators {
@@ -139,16 +149,17 @@ impl<'a> PolicyEvaluation<'a> {
         authenticator: &Authenticator,
         input: &PolicyInput<'_>,
         body: &mut UnreadBody,
-        claim: &mut Option<(usize, u64)>,
+        claim: &mut Option<CountedClaim>,
     ) -> Result<(), Denial> {
         let checks = self.checks;
         let policy = &checks.policies()[at].payload;
         let RequestInfo { client, headers, .. } = input.info;
         let mut count_by = |valid: &Claims| {
             if let Some(hash) = policy.limits.as_ref().and_then(|limits| limits.hash_claim(valid)) {
-                *claim = Some((at, hash));
+                *claim = Some(CountedClaim { policy: at, hash });
             }
         };
+
         match authenticator {
             Authenticator::Basic(basic) => basic.check(headers, client).await,
             Authenticator::Jwt(jwt) => {
@@ -277,6 +288,7 @@ impl<'a> PolicyEvaluation<'a> {
             }
             edits.apply_exact(response.headers_mut());
         }
+
         for (name, value, always) in self.auth_output.for_client {
             if always || response.status() < StatusCode::BAD_REQUEST {
                 response.headers_mut().append(name, value);

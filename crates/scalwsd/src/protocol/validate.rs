@@ -94,6 +94,7 @@ fn authority_h1(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
         return Err(Rejection::bad("duplicate Host header"));
     }
     let host = parse(host).ok_or_else(|| Rejection::bad("invalid Host header"))?;
+
     if let Some(target) = head.uri.authority() {
         // An absolute-form target must agree with Host and the connection (RFC 9112 section 3.2.2).
         let scheme = if tls { Scheme::HTTPS } else { Scheme::HTTP };
@@ -120,6 +121,7 @@ fn authority_h2(head: &Parts) -> Result<Authority, Rejection> {
         Some(host) => Some(parse(host.as_bytes()).ok_or_else(|| Rejection::bad("invalid Host header"))?),
         None => None,
     };
+
     match (head.uri.authority(), host) {
         (None, None) => Err(Rejection::bad("missing :authority")),
         (None, Some(host)) => Ok(host),

@@ -169,6 +169,7 @@ impl SubrequestRouter for MatchedHost<'_> {
             .map_err(|e| e.to_string())?;
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;
+
         if route.checks.is_on_shared_host() {
             return Err(router::EarlyResponse::SharedHost.to_string());
         }
@@ -179,6 +180,7 @@ impl SubrequestRouter for MatchedHost<'_> {
                     .into(),
             );
         }
+
         if route.proxy_protocol.is_some() {
             return Err("the route to the service uses the PROXY protocol, which subrequests do not send".into());
         }

@@ -63,6 +63,7 @@ impl PresentedChain {
         if last.config == auth.config {
             return last;
         }
+
         let result = auth.verify_chain(&self.chain, UnixTime::now());
         // The client may present another certificate in a new handshake.
         let reject = result.reject.map(|reject| Rejection { status: StatusCode::MISDIRECTED_REQUEST, ..reject });
@@ -87,10 +88,17 @@ pub fn admit(
     if required.map(|auth| &auth.config) != of_sni.map(|auth| &auth.config) {
         return Err(misdirected("the SNI selects different client certificate settings"));
     }
+
     let Some(required) = required else { return Ok(None) };
-    let result =
-        presented.ok_or_else(|| misdirected("the handshake requested no client certificate"))?.result(required);
-    result.reject.clone().map_or(Ok(Some(result)), Err)
+    let Some(presented) = presented else {
+        return Err(misdirected("the handshake requested no client certificate"));
+    };
+
+    let result = presented.result(required);
+    if let Some(rejection) = &result.reject {
+        return Err(rejection.clone());
+    }
+    Ok(Some(result))
 }
 
 impl ClientAuth {
@@ -120,6 +128,7 @@ impl ClientAuth {
         };
         let checked = chain.first().map(verify);
         let headers = headers(chain.first(), checked);
+
         let verified = if checked == Some(Ok(())) { headers.subject.as_ref() } else { None };
         // The result holds for a connection, so it has its own budget.
         let fits = |wanted: &Pattern| {
@@ -172,10 +181,14 @@ fn headers(leaf: Option<&CertificateDer<'_>>, checked: Option<Result<(), &str>>)
         variables: Vec::new(),
     };
     headers.variables.push((CertificateField::Verify, headers.verify.clone()));
+
+    // Anyone can make a certificate with any name, so only a verified one has a principal and further variables.
     let (Some(Ok(())), Some(leaf), Some(parsed)) = (checked, leaf, parsed) else { return headers };
+
     let (uris, dns_names) = alternative_names(&parsed);
     let first_name = uris.first().or(dns_names.first());
     headers.principal = Some(first_name.map_or_else(|| rfc4514(parsed.subject()), |name| (*name).to_owned()));
+
     // A backend would take a name with a comma for two names.
     let list = |names: Vec<&str>| value(Vec::from_iter(names.into_iter().filter(|it| !it.contains(','))).join(","));
     let hex = |bytes: &[u8]| bytes.iter().fold(String::new(), |text, byte| format!("{text}{byte:02x}"));

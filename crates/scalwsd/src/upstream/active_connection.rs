@@ -87,12 +87,14 @@ impl Pool {
         let charge = budget.pin(Cost::DESCRIPTOR);
         charge.set_namespace(self.id);
         budget.pace().await;
+
         let mut stream = self.connect_tcp(load, connect_ms).await?;
         charge.wake_on_eviction(&Waker::from(Arc::new(Sweeper(Arc::downgrade(load.member())))));
         let address = load.member().address;
         if let Some(header) = header {
             header.send(&mut stream, address).await?;
         }
+
         let refused = |why: String| ConnectError::Refused { address, why };
         let stream = MeteredStream::to_member(stream, request);
         if key.http2 {
@@ -103,6 +105,7 @@ impl Pool {
         if !upgrade {
             stream.set_timeout(self.tcp_timeout).map_err(|e| refused(e.to_string()))?;
         }
+
         let sender = match &self.tls {
             None => handshake(stream, key, charge).await,
             Some(tls) => {

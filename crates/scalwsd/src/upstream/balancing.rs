@@ -117,6 +117,7 @@ impl Selection<'_> {
             }
             _ => &group.turn,
         };
+
         // A skipped member advances the counter; otherwise its successor would get a double share.
         let next_turn = || {
             (0..members.len().min(skips)).find_map(|_| {
@@ -126,6 +127,7 @@ impl Selection<'_> {
                 (availability != Availability::Ejected).then_some((index, member, availability))
             })
         };
+
         let (mut index, mut member, mut availability) = next_turn()?;
         for _ in 0..SLOW_START_SKIPS_MAX {
             if availability == Availability::Probe || self.takes_turn(member) {
@@ -137,6 +139,7 @@ impl Selection<'_> {
         {
             return Some(member);
         }
+
         // A member that fails fast always has the lowest load, so it gets only its own turns.
         let others =
             two_others(members, index).filter(|other| self.is_reachable(other) && !other.health().is_failing());

@@ -40,13 +40,14 @@ use router::Reason;
 use tokio::time::Instant;
 
 use crate::budget::{BackendId, Budget, Cost, EVICTED, NEARLY_FULL};
-use crate::protocol::body::{Account, RequestBody, ResponseBody};
+use crate::protocol::body::{Account, BodyError, RequestBody, ResponseBody};
 use crate::protocol::headers::{excess_memory, request_memory};
 pub use active_connection::ActiveConnection;
 pub use balancing::Strategy;
 pub use connections::DEFAULT_IDLE_MS;
 pub use fallback::Fallback;
 pub use locality::Locality;
+use member::ConnectError;
 use member_sets::Targets;
 pub use other_servers::OtherServers;
 pub use outliers::OutlierMetrics;
@@ -133,6 +134,36 @@ impl SendError {
 
     pub(crate) fn invalid_request() -> SendError {
         SendError::new(Reason::BadRequest, StatusCode::BAD_REQUEST, "failed to build a valid upstream request")
+    }
+}
+
+impl From<ConnectError> for SendError {
+    fn from(error: ConnectError) -> SendError {
+        let timed_out = matches!(error, ConnectError::TimedOut { .. });
+        let status = if timed_out { StatusCode::GATEWAY_TIMEOUT } else { StatusCode::BAD_GATEWAY };
+        SendError::new(Reason::UpstreamConnect, status, error.to_string())
+    }
+}
+
+impl From<BodyError> for SendError {
+    /// Converts an error in the request body.
+    fn from(error: BodyError) -> SendError {
+        match error {
+            BodyError::TooLarge => {
+                SendError::new(Reason::BodyTooLarge, StatusCode::PAYLOAD_TOO_LARGE, error.to_string())
+            }
+            BodyError::NoBufferSpace | BodyError::Buffer(_) => {
+                SendError::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+            }
+            BodyError::TimedOut => {
+                SendError::new(Reason::ClientTimeout, StatusCode::REQUEST_TIMEOUT, "timed out reading the request body")
+            }
+            BodyError::Http(error) => SendError::new(
+                Reason::BadRequest,
+                StatusCode::BAD_REQUEST,
+                format!("failed to read the request body: {error}"),
+            ),
+        }
     }
 }
 

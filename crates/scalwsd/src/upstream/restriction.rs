@@ -15,6 +15,17 @@ const ALL_PORTS: u16 = 0;
 #[derive(Debug, Default)]
 pub(crate) struct KnownAddresses(RwLock<BTreeSet<(Ipv6Addr, u16, Arc<str>)>>);
 
+/// Whose Services have an address, from the point of view of one namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Owner {
+    /// Only Services of this namespace.
+    ThisNamespace,
+    /// A Service of another namespace, even if this namespace lists the address too.
+    OtherNamespace,
+    /// No member set has the address.
+    Unknown,
+}
+
 fn key(address: IpAddr) -> Ipv6Addr {
     match address::canonical(address) {
         IpAddr::V4(v4) => v4.to_ipv6_mapped(),
@@ -31,6 +42,7 @@ impl KnownAddresses {
         let entry = |address: &SocketAddr| (key(address.ip()), if by_port { address.port() } else { ALL_PORTS });
         let old: BTreeSet<_> = old.iter().map(entry).collect();
         let new: BTreeSet<_> = new.iter().map(entry).collect();
+
         let mut known = self.0.write();
         for (address, port) in old.difference(&new) {
             known.remove(&(*address, *port, Arc::clone(set)));
@@ -38,16 +50,26 @@ impl KnownAddresses {
         known.extend(new.difference(&old).map(|(address, port)| (*address, *port, Arc::clone(set))));
     }
 
-    /// Returns whether the names of all sets with this entry start with `prefix`, or `None` if there is no such set.
-    fn is_only_in(&self, prefix: &str, address: IpAddr, port: u16) -> Option<bool> {
+    /// Returns the owner of an address and port for the namespace whose member sets have names that start with `prefix`.
+    fn owner(&self, address: IpAddr, port: u16, prefix: &str) -> Owner {
         let key = key(address);
         let known = self.0.read();
-        // Names are ASCII.
-        let mut sets = known.range((key, port, Arc::default())..(key, port, "\u{80}".into()));
-        // The names are sorted, so those between the first and the last have their common prefix.
-        let first = sets.next()?;
-        let last = sets.next_back().unwrap_or(first);
-        Some(first.2.starts_with(prefix) && last.2.starts_with(prefix))
+
+        let mut owner = Owner::Unknown;
+        for port in [ALL_PORTS, port] {
+            // Names are ASCII, so this range has every set with the address and port.
+            let entries = known.range((key, port, Arc::default())..(key, port, "\u{80}".into()));
+            let mut sets = entries.map(|(_, _, set)| set);
+            let Some(first) = sets.next() else { continue };
+
+            // The names are sorted, so those between the first and the last have their common prefix.
+            let last = sets.next_back().unwrap_or(first);
+            if !first.starts_with(prefix) || !last.starts_with(prefix) {
+                return Owner::OtherNamespace;
+            }
+            owner = Owner::ThisNamespace;
+        }
+        owner
     }
 }
 
@@ -67,20 +89,22 @@ impl Restriction {
         Restriction { prefix, allow: Networks::new(&config.allow), tcp_ports: config.tcp_ports.clone(), known }
     }
 
-    /// Fails if no request may be sent to `address`. The error says what would allow it.
+    /// Fails if no request may be sent to `member`. The error says what would allow it.
     pub(super) fn check(&self, member: SocketAddr) -> Result<(), String> {
         let address = address::canonical(member.ip());
         // A pool has a loopback member only in local tests, where all namespaces share that address.
         if address.is_loopback() || self.allow.contains(address) {
             return Ok(());
         }
-        let found = [ALL_PORTS, member.port()].map(|port| self.known.is_only_in(&self.prefix, address, port));
-        let problem = match found.into_iter().flatten().reduce(|one, other| one && other) {
-            Some(true) => return Ok(()),
-            Some(false) => "belongs to a Service of another namespace",
-            None if !address::is_public(address) => "is not a public address",
-            None if self.tcp_ports.contains(&member.port()) => "may lead to a TCPRoute of the fleet on this port",
-            None => return Ok(()),
+
+        let problem = match self.known.owner(address, member.port(), &self.prefix) {
+            Owner::ThisNamespace => return Ok(()),
+            Owner::OtherNamespace => "belongs to a Service of another namespace",
+            Owner::Unknown if !address::is_public(address) => "is not a public address",
+            Owner::Unknown if self.tcp_ports.contains(&member.port()) => {
+                "may lead to a TCPRoute of the fleet on this port"
+            }
+            Owner::Unknown => return Ok(()),
         };
         Err(format!(
             "{address} {problem}; use the name of a Service, or ask the fleet owner to add the host of the URL to \

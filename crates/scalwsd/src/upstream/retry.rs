@@ -132,6 +132,16 @@ enum ConnectionChoice {
     Pinned(Box<Sender>),
 }
 
+/// The circumstances of an attempt that determine whether its failure may be retried.
+#[derive(Clone, Copy)]
+struct Circumstances {
+    /// The connection has served an earlier request.
+    reused: bool,
+    idempotent: bool,
+    /// The route allows resending the request after a member has seen it, and its body can be sent again.
+    replayable: bool,
+}
+
 impl Decision {
     fn only_if(self, allowed: bool) -> Decision {
         if allowed { self } else { Decision::Stop }
@@ -140,36 +150,6 @@ impl Decision {
     /// Returns whether the member may have worked on the request, so that a retry adds load.
     fn adds_load(self) -> bool {
         matches!(self, Decision::RetryOtherMember | Decision::RetryLostRequest)
-    }
-}
-
-impl From<ConnectError> for SendError {
-    fn from(error: ConnectError) -> SendError {
-        let timed_out = matches!(error, ConnectError::TimedOut { .. });
-        let status = if timed_out { StatusCode::GATEWAY_TIMEOUT } else { StatusCode::BAD_GATEWAY };
-        SendError::new(Reason::UpstreamConnect, status, error.to_string())
-    }
-}
-
-impl From<BodyError> for SendError {
-    /// Converts an error in the request body.
-    fn from(error: BodyError) -> SendError {
-        match error {
-            BodyError::TooLarge => {
-                SendError::new(Reason::BodyTooLarge, StatusCode::PAYLOAD_TOO_LARGE, error.to_string())
-            }
-            BodyError::NoBufferSpace | BodyError::Buffer(_) => {
-                SendError::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, error.to_string())
-            }
-            BodyError::TimedOut => {
-                SendError::new(Reason::ClientTimeout, StatusCode::REQUEST_TIMEOUT, "timed out reading the request body")
-            }
-            BodyError::Http(error) => SendError::new(
-                Reason::BadRequest,
-                StatusCode::BAD_REQUEST,
-                format!("failed to read the request body: {error}"),
-            ),
-        }
     }
 }
 
@@ -204,15 +184,13 @@ impl Attempts<'_> {
                 }
                 observer.on_retry();
             }
+
             let (load, choice) = self.select(&tried, fresh).ok_or_else(SendError::no_member)?;
             let address = load.member().address;
-            if let Some(restriction) = &self.pool.restriction {
-                restriction
-                    .check(address)
-                    .map_err(|why| SendError::new(Reason::UpstreamConnect, StatusCode::BAD_GATEWAY, why))?;
-            }
+            self.check_restriction(address)?;
             observer.on_attempt(address);
             let (result, decision) = self.attempt(request, head.as_deref(), load, choice, observer).await;
+
             let is_success = result.as_ref().is_ok_and(|upstream| !upstream.response.status().is_server_error());
             if decision == Decision::Stop && is_success {
                 self.pool.targets.retry_budget.record_success(began_ms);
@@ -233,13 +211,7 @@ impl Attempts<'_> {
             }
 
             if decision.adds_load() && !self.retry.same_member {
-                match self.pool.active_fallback() {
-                    // Never resend to a member that has received the request, even if all others fail.
-                    None => left = left.min(self.untried_members(&tried)),
-                    // The cluster IP stands for any number of members, including that one.
-                    Some(_) if !is_idempotent => left = 0,
-                    Some(_) => {}
-                }
+                left = self.limit_to_untried(left, &tried, is_idempotent);
             }
             if left == 0 || !request.body().rewind() {
                 return result;
@@ -249,9 +221,25 @@ impl Attempts<'_> {
                 observer.on_retry_refused();
                 return result;
             }
+
             left -= 1;
             last_decision = Some(decision);
         }
+    }
+
+    /// Fails if the pool is for the subrequests of a namespace that may not reach `address`.
+    fn check_restriction(&self, address: SocketAddr) -> Result<(), SendError> {
+        let Some(restriction) = &self.pool.restriction else { return Ok(()) };
+        restriction.check(address).map_err(|why| SendError::new(Reason::UpstreamConnect, StatusCode::BAD_GATEWAY, why))
+    }
+
+    /// Reduces the retries that are `left`, so that no member receives the request twice, even if all others fail.
+    fn limit_to_untried(&self, left: u8, tried: &[SocketAddr], is_idempotent: bool) -> u8 {
+        if self.pool.active_fallback().is_none() {
+            return left.min(self.untried_members(tried));
+        }
+        // The cluster IP stands for any number of members, including those that were tried.
+        if is_idempotent { left } else { 0 }
     }
 
     /// Returns how many bytes of a streamed body are kept for another attempt.
@@ -305,7 +293,10 @@ impl Attempts<'_> {
         let end = Instant::now() + Duration::from_millis(rand::random_range(base..=base.saturating_mul(factor)));
         let deadline = self.deadline.filter(|deadline| *deadline <= end);
         tokio::time::sleep_until(deadline.unwrap_or(end)).await;
-        deadline.map_or(Ok(()), |_| Err(SendError::timed_out("timed out before the next retry")))
+        if deadline.is_some() {
+            return Err(SendError::timed_out("timed out before the next retry"));
+        }
+        Ok(())
     }
 
     fn is_timed_out(&self, until_ms: Option<u64>) -> bool {
@@ -334,6 +325,8 @@ impl Attempts<'_> {
         let pending = PendingAttempt::begin(self.pool, load.member(), self.progress);
         let sharing = Sharing::after(request, self.client, matches!(choice, ConnectionChoice::Pinned(_)));
         let header = self.client.and_then(|client| client.proxy_header);
+
+        // An upgrade takes over its connection, and a PROXY protocol header names one client, so both need a new one.
         let idle = match choice {
             ConnectionChoice::Pinned(sender) => Some(*sender),
             ConnectionChoice::IdleOrNew if !upgrade && header.is_none() => {
@@ -357,13 +350,16 @@ impl Attempts<'_> {
             }
         };
         sender.idle_ms = self.keep_alive_ms;
+
         let member = load.member();
         if (!reused || stale_limits.is_some()) && self.pool.is_cluster_ip(member) {
             observer.on_fallback(member.address);
         }
         let pending = pending.connected_to(load.member());
+
         let idempotent = request.method().is_idempotent();
         let may_resend = self.may_resend(request);
+        // An HTTP/2 member may declare any request unprocessed (RFC 9113 section 8.7).
         let copy = if may_resend || key.http2 { request.body().try_clone() } else { None };
         let replayable = may_resend && copy.is_some();
         // Buffering or an earlier attempt has already taken the body to its last stage.
@@ -372,12 +368,15 @@ impl Attempts<'_> {
         {
             progress.enter(Stage::Sending);
         }
+
         let mut timer = sender.timer.take();
         let sent = {
             let sending = pin!(sender.send(request, head, copy, self.charge));
             self.timeouts.wait(sending, &mut timer, self.progress, deadline).await
         };
         sender.timer = timer;
+
+        // The outcome counts for the member's health whether or not it is retried.
         match &sent {
             Ok(Ok(response)) => pending.responded(response, self.eject_after_errors),
             Ok(Err(failure)) if failure.is_unreachable => pending.failed(Some(Failure::Timeout)),
@@ -385,6 +384,7 @@ impl Attempts<'_> {
             Ok(Err(_)) => pending.failed((!reused).then_some(Failure::Reset)),
             Err(_) => pending.failed(Some(Failure::Timeout)),
         }
+
         let (error, decision) = match sent {
             Ok(Ok(mut response)) => {
                 member.record_success();
@@ -401,21 +401,13 @@ impl Attempts<'_> {
                 let connection = ActiveConnection { load, key, sender, sharing };
                 return (Ok(UpstreamResponse { response, connection, deadline }), decision);
             }
-            Ok(Err(SendFailure { error, is_unprocessed: false, is_unreachable: true, .. })) => {
-                // A firewall may have forgotten a reused connection, in which case the member is healthy.
-                let decision = if reused && idempotent { Decision::RetryAnyMember } else { Decision::RetryLostRequest };
-                let error = SendError::timed_out(format!("{}: {error}", member.address));
-                (error, decision.only_if(replayable && (self.retry.on_error || self.retry.on_timeout)))
-            }
-            Ok(Err(SendFailure { error, is_unprocessed, is_malformed, .. })) => {
-                let decision = match is_unprocessed {
-                    true if reused => Decision::RetryStaleConnection,
-                    true => Decision::RetryAnyMember.only_if(self.retry.on_error),
-                    false if is_malformed => Decision::RetryOtherMember.only_if(replayable && self.retry.on_error),
-                    false if reused && replayable && idempotent => Decision::RetryStaleConnection,
-                    false => Decision::RetryLostRequest.only_if(replayable && self.retry.on_error),
-                };
-                (self.send_failed(error, member.address), decision)
+            Ok(Err(failure)) => {
+                let decision = self.decide_after(&failure, Circumstances { reused, idempotent, replayable });
+                if failure.is_unreachable && !failure.is_unprocessed {
+                    (SendError::timed_out(format!("{}: {}", member.address, failure.error)), decision)
+                } else {
+                    (self.send_failed(failure.error, member.address), decision)
+                }
             }
             Err(stage) => (
                 timed_out(stage, member.address),
@@ -423,6 +415,33 @@ impl Attempts<'_> {
             ),
         };
         (Err(error), decision)
+    }
+
+    /// Decides whether to retry a request that had a connection but got no valid response head.
+    fn decide_after(&self, failure: &SendFailure, circumstances: Circumstances) -> Decision {
+        let Circumstances { reused, idempotent, replayable } = circumstances;
+        let Retry { on_error, on_timeout, .. } = *self.retry;
+
+        if failure.is_unprocessed {
+            return if reused { Decision::RetryStaleConnection } else { Decision::RetryAnyMember.only_if(on_error) };
+        }
+
+        // From here on, the member may have acted on the request.
+        if !replayable {
+            return Decision::Stop;
+        }
+        if failure.is_unreachable {
+            // A firewall may have forgotten a reused connection, in which case the member is healthy.
+            let decision = if reused && idempotent { Decision::RetryAnyMember } else { Decision::RetryLostRequest };
+            return decision.only_if(on_error || on_timeout);
+        }
+        if failure.is_malformed {
+            return Decision::RetryOtherMember.only_if(on_error);
+        }
+        if reused && idempotent {
+            return Decision::RetryStaleConnection;
+        }
+        Decision::RetryLostRequest.only_if(on_error)
     }
 
     fn connect_failed(
@@ -440,6 +459,7 @@ impl Attempts<'_> {
             ConnectError::Refused { .. } => Decision::RetryAnyMember.only_if(self.retry.on_error),
             ConnectError::Tls { .. } => Decision::RetryOtherMember.only_if(self.retry.on_error),
         };
+
         // kube-proxy refuses connections to a Service without endpoints.
         let is_empty = self.pool.is_cluster_ip(load.member()) && self.pool.targets.load().is_empty();
         (Err(if is_empty { SendError::no_member() } else { error.into() }), decision)

@@ -55,6 +55,7 @@ impl External {
         };
         auth_output.apply_edits(&mut sanitized);
         auth_output.set_identity(&mut sanitized);
+
         let mut headers = headers_for_service(settings, &sanitized);
         let mut edits = self.header_edits(&RequestInfo { headers: &sanitized, ..input.info })?;
         let is_partial = HeaderValue::from_static(if is_complete { "false" } else { "true" });
@@ -67,6 +68,8 @@ impl External {
         // Normalized, so that `A.example.` cannot bypass the service's rule for `a.example`.
         let host = input.info.text(&Template(vec![Piece::Host, Piece::Port]));
         let deadline = Instant::now() + self.timeout;
+
+        // Every path must be admitted, but only the header changes for the first one apply.
         let mut first = None;
         for path in &paths {
             let target = [path, query].concat();

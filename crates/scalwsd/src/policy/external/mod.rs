@@ -167,14 +167,19 @@ impl External {
             auth_output.edits.push(changes.clone());
             return Box::pin(self.authorize(settings, input, body, auth_output)).await;
         }
+
         let headers = self.call(input, auth_output).await?;
+
         // A rewrite can turn `//app/admin` into `/admin`, so the service must also admit the path that was routed.
-        let merged = input.rewrites_path.then(|| router::merged_path(input.info.path));
-        if let Some(path) = merged.filter(|merged| merged != input.info.path) {
-            let target = input.info.query().map_or_else(|| path.clone(), |query| format!("{path}?{query}"));
-            let info = RequestInfo { target: &target, path: &path, captures: None, ..input.info };
-            Box::pin(self.call(&PolicyInput { info, ..*input }, auth_output)).await?;
+        if input.rewrites_path {
+            let path = router::merged_path(input.info.path);
+            if path != input.info.path {
+                let target = input.info.query().map_or_else(|| path.clone(), |query| format!("{path}?{query}"));
+                let info = RequestInfo { target: &target, path: &path, captures: None, ..input.info };
+                Box::pin(self.call(&PolicyInput { info, ..*input }, auth_output)).await?;
+            }
         }
+
         auth_output.reserved.extend_from_slice(&self.response_headers);
         auth_output.identity.extend(self.identity(&headers));
         Ok(())
@@ -243,6 +248,7 @@ impl External {
         let resolved = router::upstream_target(None, None, &input.info, 0).map_err(failed)?;
         let info =
             RequestInfo { target: resolved.as_deref().unwrap_or(input.info.target), headers: &sanitized, ..input.info };
+
         let target = info.target(&self.target);
         let path = subrequest_path(&target, &info)?;
         let subrequest =
@@ -251,6 +257,7 @@ impl External {
         *request.headers_mut() = self.headers(&info)?;
         request.headers_mut().extend(input.source.client_headers(input.info.headers));
         input.source.mark_subrequest(request.headers_mut(), Purpose::Authentication);
+
         let pool = match &self.service {
             Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
             Service::OwnHost => input

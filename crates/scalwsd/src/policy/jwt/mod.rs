@@ -79,9 +79,12 @@ impl Jwt {
             Some(name) => cookie_token(headers, name)?,
             None => None,
         };
+
+        // Without `Authorization`, or with only a password in it, the cookie must have the token.
         if headers.get_all(AUTHORIZATION).iter().all(is_password) {
             return self.validate(cookie.ok_or_else(missing)?).await;
         }
+
         if let Some(token) = cookie {
             self.validate(token).await?;
         }
@@ -92,6 +95,7 @@ impl Jwt {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(invalid("the token is larger than 16 KiB"));
         }
+
         let issuer = match &*self.issuers {
             [only] => only,
             // The unverified claim only selects the keys. It is checked again with the signature.
@@ -104,6 +108,7 @@ impl Jwt {
             }
         };
         let claims = issuer.validate(token).await?;
+
         if self.claim_rules.unsatisfied(&claims).is_some() {
             // RFC 6750 section 3.1.
             let challenge = HeaderValue::from_static("Bearer error=\"insufficient_scope\"");
@@ -171,6 +176,7 @@ impl Issuer {
         }
         let validation = self.validations.iter().find(|validation| validation.algorithms.contains(&header.alg));
         let validation = validation.ok_or_else(|| invalid("the token's algorithm is not allowed"))?;
+
         let verify = |keys: &KeySet| verify(token, &header, keys, validation);
         let claims = match &self.keys {
             KeySource::File(keys) => verify(keys)?,
@@ -229,6 +235,7 @@ fn cookie_token<'h>(headers: &'h HeaderMap, name: &str) -> Result<Option<&'h str
     let fold =
         |name: &[u8]| Vec::from_iter(percent_decode(name).filter(u8::is_ascii_alphanumeric)).to_ascii_lowercase();
     let wanted = fold(name.as_bytes());
+
     let mut found = None;
     for pair in headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';')) {
         // Each piece but the last is followed by `=`, and so may end in a name.

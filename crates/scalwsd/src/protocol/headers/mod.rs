@@ -156,6 +156,7 @@ pub fn prepare_request(headers: &mut HeaderMap, source: &RequestSource<'_>, keep
     let options = source.options;
     let forwarded = source.forwarded(headers);
     let trusted = source.trusts_all_headers();
+
     // Remove hop-by-hop headers first, so that `Connection` cannot remove the headers set below.
     let trailers = keep_te && has_token(headers, &TE, "trailers");
     remove_hop_by_hop_and(headers, |name| match name {
@@ -169,9 +170,12 @@ pub fn prepare_request(headers: &mut HeaderMap, source: &RequestSource<'_>, keep
     if trailers {
         headers.insert(TE, HeaderValue::from_static("trailers"));
     }
+
     join_cookies(headers);
     headers.reserve(FORWARDING_HEADERS);
     source.set_headers(headers, forwarded);
+
+    // The client's request ID is kept only if it is safe to log and to pass on.
     let is_harmless = |id: &[u8]| (1..=128).contains(&id.len()) && id.iter().all(u8::is_ascii_graphic);
     let id = match headers.entry(X_REQUEST_ID) {
         Entry::Vacant(entry) => entry.insert(new_request_id()).clone(),
@@ -181,6 +185,7 @@ pub fn prepare_request(headers: &mut HeaderMap, source: &RequestSource<'_>, keep
             id
         }
     };
+
     for edits in source.listener_headers() {
         edits.apply(headers);
     }
