@@ -14,7 +14,7 @@ use super::nginx::Nginx;
 use super::plan::Plan;
 use super::report::{Compatibility, Decision, DecisionOption, Report};
 use crate::output::sanitize;
-use crate::repository::helm::quoted;
+use crate::repository::shell::quoted;
 
 const IN_VALUES: &str = "merge this into values.yaml";
 const AGAIN: &str = "run migrate again with";

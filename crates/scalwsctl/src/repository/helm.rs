@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use manifests::display_path;
 use serde_json::Value;
 
-use super::layout::directory_argument;
+use super::shell::{directory_argument, quoted};
 use crate::client::cluster::{list, text};
 
 pub(crate) const CHART: &str = "ingress-nginx";
@@ -156,14 +156,6 @@ fn yq(file: &str, object: &Value, path: &str) -> String {
     let filter =
         format!("select(.kind == {} and .metadata.name == {}) | {path}", object["kind"], object["metadata"]["name"]);
     format!("yq -r {} {}", quoted(&filter), quoted(file))
-}
-
-/// Quotes a word for a POSIX shell. The user runs these commands, and the words come from untrusted manifests.
-pub(crate) fn quoted(word: &str) -> String {
-    if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:".contains(c)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 impl Release {

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
-use manifests::{RawDocument, display_path};
+use manifests::RawDocument;
 
-use super::helm::quoted;
+use super::shell::{directory_argument, quoted};
 use crate::client::cluster::list;
 
 /// The tool that builds a directory.
@@ -93,11 +93,6 @@ impl Layout {
     fn owner<'a>(&self, file: &'a Path) -> Option<(&'a Path, Tool)> {
         file.ancestors().find_map(|directory| Some((directory, *self.directories.get(directory)?)))
     }
-}
-
-/// Formats a directory so that no tool takes it for a flag, or for a chart in a Helm repository.
-pub(super) fn directory_argument(directory: &Path) -> String {
-    display_path(&Path::new(".").join(directory))
 }
 
 /// Removes `.` and resolves `..` without following symlinks, so that paths to one file are equal.

@@ -6,9 +6,11 @@
 //! - `layout`: finds the charts, kustomizations and patches.
 //! - `helm`: finds Helm releases and their values.
 //! - `variables`: finds values that a tool substitutes.
+//! - `shell`: formats the words of a command.
 
 pub(crate) mod helm;
 mod layout;
+pub(crate) mod shell;
 pub(crate) mod variables;
 
 use std::collections::BTreeMap;
@@ -22,8 +24,9 @@ use serde_json::Value;
 use translate::{DecodeError, Object, ObjectKind};
 
 use crate::client::cluster::{list, text};
-use helm::{Release, quoted};
+use helm::Release;
 use layout::Layout;
+use shell::quoted;
 
 /// The guide for the policies of other gateways.
 pub(crate) const POLICY_GUIDE: &str = "docs/guides/migrate-policies.md";
