@@ -9,7 +9,7 @@ use config::ObjectRef;
 use serde_json::Value;
 use translate::{DecodeError, Object, ObjectKind};
 
-use crate::yaml::{self, Comments};
+use crate::yaml;
 use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
 
 /// One object in a file, or one invalid document.
@@ -113,7 +113,7 @@ pub fn raw_documents(bytes: &[u8]) -> Vec<RawDocument<'_>> {
         }
     };
     let parse = |(line, text)| {
-        let values = yaml::values(text, bytes.len(), Comments::Skipped).map_err(|error| offset_line(error, line));
+        let values = yaml::values(text, bytes.len()).map_err(|error| offset_line(error, line));
         RawDocument { line, text, values }
     };
     chunks(text).into_iter().filter(|(_, chunk)| !is_blank(chunk)).map(parse).collect()
@@ -131,7 +131,7 @@ pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
 fn outcomes(chunk: &str, line: usize, file_len: usize) -> Vec<Outcome> {
     #[cfg(test)]
     assert!(!chunk.contains(tests::PANICS), "injected panic");
-    match yaml::values(chunk, file_len, Comments::Limited) {
+    match yaml::values(chunk, file_len) {
         Ok(values) => values.into_iter().map(decode).collect(),
         Err(error) => {
             vec![Outcome::Refused { object: None, message: offset_line(error, line).to_string() }]

@@ -12,15 +12,6 @@ const MAX_NODES_PER_BYTE: usize = 100;
 /// Nodes and scalar bytes per byte of text that are allowed however large the file is.
 const MIN_PER_BYTE: usize = 4;
 
-/// How the parser treats comments.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Comments {
-    /// They count against the parser's limits, which allow about 32 lines of them before a value.
-    Limited,
-    /// They cost nothing. The values files of charts often have hundreds in a row.
-    Skipped,
-}
-
 /// Parses the objects in `text`, which is part of a file of `file_len` bytes. Like `kubectl apply`, skips empty
 /// documents and flattens lists.
 ///
@@ -28,8 +19,8 @@ pub(crate) enum Comments {
 /// Fails on invalid YAML, a duplicate key, more than [`MAX_FILE_OBJECTS`] objects, or if aliases expand `text` beyond
 /// its share of the file's limits. Shares are proportional to length, so an alias bomb cannot spend that of another
 /// document.
-pub(crate) fn values(text: &str, file_len: usize, comments: Comments) -> Result<Vec<Value>, ManifestError> {
-    let documents = parse(text, file_len, comments)?;
+pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
+    let documents = parse(text, file_len)?;
     let mut out = Vec::with_capacity(documents.len());
     for document in documents {
         push_flat(document, &mut out);
@@ -40,7 +31,7 @@ pub(crate) fn values(text: &str, file_len: usize, comments: Comments) -> Result<
     Ok(out)
 }
 
-fn parse(text: &str, file_len: usize, comments: Comments) -> Result<Vec<Value>, ManifestError> {
+fn parse(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
     let per_byte = |limit: usize| (limit / file_len.max(1)).max(MIN_PER_BYTE);
     let nodes = text.len().saturating_mul(per_byte(MAX_EXPANDED_NODES).min(MAX_NODES_PER_BYTE)).min(2_000_000);
     let options = serde_saphyr::options! {
@@ -58,7 +49,8 @@ fn parse(text: &str, file_len: usize, comments: Comments) -> Result<Vec<Value>, 
         },
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: usize::MAX },
         with_snippet: false,
-        emit_comments: comments == Comments::Limited,
+        // Otherwise the parser fails after about 32 comment lines in a row.
+        emit_comments: false,
     };
     serde_saphyr::from_multiple_with_options(text, options).map_err(|e| syntax_error(&e))
 }
@@ -113,7 +105,7 @@ mod tests {
     use serde_json::json;
 
     fn values(file: &str) -> Result<Vec<Value>, ManifestError> {
-        super::values(file, file.len(), Comments::Limited)
+        super::values(file, file.len())
     }
 
     #[test]
@@ -122,6 +114,12 @@ mod tests {
         assert_eq!(values(file).unwrap(), [json!({"kind": "A"}), json!({"kind": "B", "n": 16})]);
         assert_eq!(values("").unwrap(), Vec::<Value>::new());
         assert_eq!(values("# only a comment\n").unwrap(), Vec::<Value>::new());
+    }
+
+    #[test]
+    fn any_number_of_comments_may_precede_a_value() {
+        let file = format!("a:\n{}  b: 1\n", "  # comment\n".repeat(1_000));
+        assert_eq!(values(&file).unwrap(), [json!({"a": {"b": 1}})]);
     }
 
     #[test]
@@ -184,7 +182,7 @@ mod tests {
         // Small expansions matter too, because a file can contain many.
         let short = "a: &a [x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: [*b,*b,*b,*b,*b,*b,*b,*b,*b]\n";
         assert!(values(short).is_ok());
-        assert_eq!(super::values(short, 1_000 * short.len(), Comments::Limited), Err(ManifestError::TooLargeExpanded));
+        assert_eq!(super::values(short, 1_000 * short.len()), Err(ManifestError::TooLargeExpanded));
         // One long scalar with many aliases.
         let long = format!("a: &a {}\nb: [{}]\n", "x".repeat(100_000), "*a,".repeat(900));
         assert_eq!(values(&long), Err(ManifestError::TooLargeExpanded));
