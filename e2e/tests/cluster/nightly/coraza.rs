@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::fs::File;
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
@@ -24,6 +24,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use testkit::until;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -104,7 +105,7 @@ async fn backend() -> Result<Received> {
     let received = Received::default();
     let log = Arc::clone(&received);
     let service = service_fn(move |request: Request<Incoming>| {
-        log.lock().unwrap().push(request.headers().clone());
+        log.lock().push(request.headers().clone());
         async move {
             let is_grpc = request.headers().get(CONTENT_TYPE).is_some_and(|value| value == "application/grpc");
             let body = if is_grpc { None } else { request.into_body().collect().await.ok() };
@@ -138,13 +139,13 @@ fn has_no_file_name_or_body(headers: &HeaderMap) -> bool {
 }
 
 async fn replay(port: u16, cases: &[Case], received: &Received) -> Result<()> {
-    received.lock().unwrap().clear();
+    received.lock().clear();
     let mut passed = BTreeSet::new();
     let mut denied = 0;
     let mut admitted = 0;
     for case in cases {
         let status = status_line(port, &case.request).await?;
-        let forwarded = std::mem::take(&mut *received.lock().unwrap());
+        let forwarded = std::mem::take(&mut *received.lock());
         let has_reached = !forwarded.is_empty();
         if case.is_blocked && has_reached {
             passed.insert(case.name.as_str());
