@@ -104,7 +104,9 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
     ensure_owner_warned(&up, word)?;
     ensure_isolated(&up).await?;
     let died = crashes(&up);
-    ensure!(died.iter().all(|died| (most.min(1)..=most).contains(died)), "crashes: {died:?}\n{}", up.logs());
+    // One proxy loads a change first. If it finds the cause of its crash quickly, the other never gets the resource.
+    let worst = died[0].max(died[1]);
+    ensure!((most.min(1)..=most).contains(&worst), "crashes: {died:?}\n{}", up.logs());
     let after = median_latency(&shop, &up, 8..13).await?;
     ensure!(after < before * 3 + Duration::from_millis(100), "others take {after:?} now, {before:?} before");
 
@@ -115,7 +117,13 @@ async fn poison_is_isolated(service: &str, word: &str, most: usize) -> Result<()
     }
     unrelated_change(&shop, &up, 13).await?;
     up.wait()?;
-    assert_eq!(crashes(&up), [died[0], died[1] + 1], "the poison killed again\n{}", up.logs());
+    // One restart of the second proxy was this test's.
+    let [first, second] = crashes(&up);
+    for (before, after) in [(died[0], first), (died[1], second - 1)] {
+        // A new leader learns the quarantine from an agent that has crashed, and another agent may connect before it.
+        let limit = if before == 0 { most } else { before };
+        ensure!(after <= limit, "the poison killed again\n{}", up.logs());
+    }
     ensure_owner_warned(&up, word)?;
     ensure_isolated(&up).await?;
 
