@@ -6,6 +6,8 @@ use rustix::process::getrlimit;
 const FALLBACK_MEMORY: u64 = 1 << 30;
 /// Each flow takes an ephemeral UDP port, of which Linux has 28,232 by default.
 const FLOWS_MAX: u64 = 16_384;
+/// Enough for every listener, the files of a reload and the admin API, which do not grow with the descriptor limit.
+const RESERVED_DESCRIPTORS_MAX: u64 = config::limits::LISTENERS_MAX as u64 + 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
@@ -72,7 +74,7 @@ impl Limits {
 
     /// Divides the limits of a process. What is left is for the configuration, reloads, listeners and the admin API.
     pub fn new(memory_bytes: u64, descriptors: u64) -> Limits {
-        let reserved = (descriptors / 8).max(48).min(descriptors / 2);
+        let reserved = (descriptors / 8).clamp(48, RESERVED_DESCRIPTORS_MAX).min(descriptors / 2);
         Limits {
             total: Cost { bytes: memory_bytes / 2, descriptors: descriptors - reserved },
             buffer_bytes: memory_bytes / 32,

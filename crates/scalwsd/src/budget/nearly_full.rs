@@ -126,4 +126,11 @@ mod tests {
         turns.swap_remove(0);
         assert_eq!(take_all(0).len(), 1);
     }
+
+    #[test]
+    fn a_limit_of_20_000_descriptors_admits_8_500_tunnels() {
+        let budget = Budget::new(Limits::new(1 << 30, 20_000), Arc::default());
+        let _tunnels: Vec<_> = (0..8_500).map(|_| budget.pin(Cost { bytes: 0, descriptors: 2 })).collect();
+        assert!(!budget.is_nearly_full(Resource::Descriptors, HEADROOM_DIVISOR, |_| true));
+    }
 }
