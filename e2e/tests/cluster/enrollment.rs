@@ -229,7 +229,11 @@ impl Fixture {
         if let Some(token) = token {
             request.metadata_mut().insert("authorization", format!("Bearer {token}").parse()?);
         }
-        self.runtime.block_on(async {
+
+        // One thread, because hyper can lose a request that one thread sends while another sees the connection close
+        // (hyperium/hyper#4122).
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async {
             let address = format!("{CONTROLLER}:{port}");
             let Ok(channel) = client::channel(&address, config).await else { return Ok(None) };
             let mut client = tonic::client::Grpc::new(channel);

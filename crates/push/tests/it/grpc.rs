@@ -433,7 +433,9 @@ async fn call(channel: tonic::transport::Channel, method: &str) -> Result<Enroll
     client.unary(tonic::Request::new(EnrollRequest::default()), path, codec).await.map(tonic::Response::into_inner)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+// One thread, because hyper can lose a request that one thread sends while another sees the connection close
+// (hyperium/hyper#4122). The server closes most of these connections just as the request is sent.
+#[tokio::test]
 async fn every_method_requires_valid_credentials_of_a_declared_fleet() {
     let controller = Controller::start(&[]).await;
     controller.publish("a", "1");
