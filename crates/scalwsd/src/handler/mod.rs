@@ -359,7 +359,9 @@ async fn respond_to_login(
     if !Subrequest::chain(&head.headers).is_empty() {
         return EarlyResponse::Loop.into();
     }
-    charge.unless_evicted(pin!(snapshot.logins.respond(info, head.extensions.get()))).await.unwrap_or_else(evicted)
+
+    let response = pin!(snapshot.logins.respond(info, head.extensions.get(), charge));
+    charge.unless_evicted(response).await.unwrap_or_else(evicted)
 }
 
 fn evicted() -> Denial {

@@ -13,6 +13,7 @@ use router::{Reason, RequestInfo};
 use super::limits::Counted;
 use super::oidc::{self, LoginCookies, Oidc};
 use super::{Authenticator, Denial, Policy};
+use crate::budget::Charge;
 use crate::clock;
 
 /// The live policies that have a login. Cheap to clone.
@@ -41,8 +42,14 @@ impl Logins {
         }
     }
 
-    /// Returns the response to a request below [`OIDC_PATH_PREFIX`].
-    pub(crate) async fn respond(&self, info: &RequestInfo<'_>, cookies: Option<&LoginCookies>) -> Denial {
+    /// Returns the response to a request below [`OIDC_PATH_PREFIX`]. The response of the token endpoint counts for
+    /// `charge`.
+    pub(crate) async fn respond(
+        &self,
+        info: &RequestInfo<'_>,
+        cookies: Option<&LoginCookies>,
+        charge: &Charge,
+    ) -> Denial {
         let not_found = || Denial::new(Reason::Oidc, StatusCode::NOT_FOUND, "not a callback or logout request");
         let segments: Vec<_> = info.path.strip_prefix(OIDC_PATH_PREFIX).unwrap_or_default().splitn(3, '/').collect();
         let [namespace, name, endpoint] = segments[..] else { return not_found() };
@@ -51,7 +58,7 @@ impl Logins {
         let policy = self.0.get(&key).map(Arc::as_ref);
 
         match (endpoint, info.method) {
-            ("callback", "GET") => callback(policy, &key, info, cookies).await.unwrap_or_else(|denial| denial),
+            ("callback", "GET") => callback(policy, &key, info, cookies, charge).await.unwrap_or_else(|denial| denial),
             ("logout", "GET" | "POST") => {
                 let mut end_session_url = None;
                 if let Some(login) = policy.and_then(login_of) {
@@ -69,6 +76,7 @@ async fn callback(
     name: &Name,
     info: &RequestInfo<'_>,
     cookies: Option<&LoginCookies>,
+    charge: &Charge,
 ) -> Result<Denial, Denial> {
     let policy = policy.ok_or_else(oidc::invalid_state)?;
     let login = login_of(policy).ok_or_else(oidc::invalid_state)?;
@@ -79,5 +87,5 @@ async fn callback(
     let limits = policy.payload.limits.as_ref().filter(|limits| !limits.apply_after_access());
     let _slot = limits.map(|limits| limits.take(request, clock::now_ns())).transpose()?;
 
-    login.finish_login(info, callback).await
+    login.finish_login(info, callback, charge).await
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use router::subrequest::Purpose;
 use tokio::sync::watch;
 
-use crate::budget::Cost;
+use crate::budget::{Charge, Cost};
 use crate::clock;
 use crate::protocol::headers::subrequest::{self, Subrequest};
 use crate::upstream::Pool;
@@ -52,11 +52,19 @@ pub(super) enum FetchError {
 }
 
 impl Endpoint {
-    /// Sends a request, and returns the status and at most 64 KiB of body.
+    fn live_pool(&self) -> Result<&Pool, FetchError> {
+        self.pool.as_deref().ok_or_else(|| FetchError::Unavailable("the server's pool is not live".into()))
+    }
+
+    /// Sends a request, and returns the status and at most 64 KiB of body, which counts for `charge` until it is dropped.
     ///
     /// Redirects are not followed, because they would bypass the restrictions on the server's address.
-    pub(super) async fn send(&self, mut request: Request<Bytes>) -> Result<(StatusCode, Bytes), FetchError> {
-        let pool = self.pool.as_ref().ok_or_else(|| FetchError::Unavailable("the server's pool is not live".into()))?;
+    pub(super) async fn send(
+        &self,
+        mut request: Request<Bytes>,
+        charge: &Charge,
+    ) -> Result<(StatusCode, Bytes), FetchError> {
+        let pool = self.live_pool()?;
         let invalid_url = || FetchError::Invalid("the URL is invalid".to_owned());
         *request.uri_mut() = self.target.parse().map_err(|_| invalid_url())?;
         let headers = request.headers_mut();
@@ -69,8 +77,7 @@ impl Endpoint {
         if matches!(status, StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT) {
             return Err(FetchError::Unavailable(format!("the server returned {status}")));
         }
-        let charge = pool.budget().pin(Cost::default());
-        let (body, _) = response.into_body().read_to_end(JWKS_BYTES_MAX, &charge).await.map_err(FetchError::Invalid)?;
+        let (body, _) = response.into_body().read_to_end(JWKS_BYTES_MAX, charge).await.map_err(FetchError::Invalid)?;
         Ok((status, body))
     }
 }
@@ -226,7 +233,10 @@ impl<F: Format> Remote<F> {
     async fn fetch(&self) -> Result<F::Document, FetchError> {
         let mut request = Request::default();
         request.headers_mut().insert(ACCEPT, HeaderValue::from_static(F::MEDIA_TYPES));
-        let (status, body) = self.endpoint.send(request).await?;
+
+        // All requests share the document, so its memory counts for none of them.
+        let charge = self.endpoint.live_pool()?.budget().pin(Cost::default());
+        let (status, body) = self.endpoint.send(request, &charge).await?;
         if status != StatusCode::OK {
             return Err(FetchError::Invalid(format!("the server returned {status}")));
         }

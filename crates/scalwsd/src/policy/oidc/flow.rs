@@ -17,6 +17,7 @@ use super::cipher::Purpose;
 use super::cookies::{CookieNames, LoginCookies, SESSION_BYTES_MAX};
 use super::provider::failed;
 use super::{Oidc, Session, unix_seconds};
+use crate::budget::Charge;
 use crate::policy::Denial;
 use crate::policy::jwt::Claims;
 
@@ -131,9 +132,10 @@ impl Oidc {
         &self,
         info: &RequestInfo<'_>,
         Callback { code, state, target }: Callback,
+        charge: &Charge,
     ) -> Result<Denial, Denial> {
         let redirect_uri = own_url(info, &self.callback_path);
-        let claims = self.provider.exchange_code(&code, &redirect_uri, &self.code_verifier(&state)).await?;
+        let claims = self.provider.exchange_code(&code, &redirect_uri, &self.code_verifier(&state), charge).await?;
         self.check_id_token(&claims, &state)?;
 
         let issued = unix_seconds();

@@ -14,6 +14,7 @@ use router::Reason;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
+use crate::budget::Charge;
 use crate::policy::Denial;
 use crate::policy::jwt::{Claims, Issuer};
 use crate::policy::remote::{Caches, Endpoint, FetchError, Format, Remote};
@@ -177,11 +178,24 @@ impl Provider {
     }
 
     /// Exchanges a code for an ID token (RFC 6749 section 4.1.3), and returns the claims of that if it is valid.
-    pub(super) async fn exchange_code(&self, code: &str, redirect_uri: &str, verifier: &str) -> Result<Claims, Denial> {
+    ///
+    /// The provider's response counts for `charge`, which is attributed to the provider's pool and its namespace.
+    pub(super) async fn exchange_code(
+        &self,
+        code: &str,
+        redirect_uri: &str,
+        verifier: &str,
+        charge: &Charge,
+    ) -> Result<Claims, Denial> {
         #[derive(Default, Deserialize)]
         struct TokenResponse {
             id_token: Option<String>,
             error: Option<String>,
+        }
+
+        // A callback has no route, so its charge has no backend yet.
+        if let Some(pool) = &self.metadata.endpoint.pool {
+            charge.set_backend(pool.id);
         }
 
         let back_channel = self.back_channel(self.metadata().await?).map_err(failed)?;
@@ -192,7 +206,7 @@ impl Provider {
             ("code_verifier", verifier),
         ];
         let request = self.token_request(&parameters, back_channel.metadata.client_authentication).map_err(failed)?;
-        let response = back_channel.token_endpoint.send(request).await;
+        let response = back_channel.token_endpoint.send(request, charge).await;
         let (status, body) = response.map_err(|why| failed(format_args!("the token request failed: {why}")))?;
 
         let TokenResponse { id_token, error } = serde_json::from_slice(&body).unwrap_or_default();
