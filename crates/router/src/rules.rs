@@ -19,10 +19,17 @@ pub struct Rules(Box<[Rule]>);
 #[derive(Debug)]
 struct Rule {
     conditions: Box<[Condition]>,
-    /// Whether the rule is access control, and so covers the [aliases](alias) of its paths. A redirect from `/A` to `/a`
-    /// must not block its own target.
-    denies: bool,
+    coverage: Coverage,
     identifies_client: bool,
+}
+
+/// Which spellings of its paths a rule applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Coverage {
+    /// For a rule that is not access control. A redirect from `/A` to `/a` must not block its own target.
+    AsWritten,
+    /// For access control, which also covers the [aliases](alias) of its paths.
+    WithAliases,
 }
 
 #[derive(Debug)]
@@ -55,13 +62,8 @@ impl Rules {
     /// Fails if a regex or a header name is invalid.
     pub fn new(rules: &[config::Rule]) -> Result<Rules, String> {
         let mut patterns = PatternCompiler::new(POLICY_PATTERN_BYTES_MAX);
-        let compile = |rule: &config::Rule| {
-            let conditions = rule.when.iter().map(|condition| Condition::new(condition, &mut patterns));
-            let identifies_client = rule.when.iter().any(identifies_client);
-            let denies = rule.status >= 400 || identifies_client;
-            Ok(Rule { conditions: conditions.collect::<Result<_, String>>()?, denies, identifies_client })
-        };
-        rules.iter().map(compile).collect::<Result<_, _>>().map(Rules)
+        let rules = rules.iter().map(|rule| Rule::new(rule, &mut patterns));
+        Ok(Rules(rules.collect::<Result<_, _>>()?))
     }
 
     /// Returns the index of the first rule that matches. As in nginx, `%2F` is a slash and adjacent slashes are one.
@@ -77,9 +79,10 @@ impl Rules {
 
     /// The result is meaningless if the budget is spent.
     fn find_unchecked(&self, info: &RequestInfo<'_>) -> Result<Option<usize>, MatchError> {
-        let merged = (!is_plain(info.path)).then(|| merged(info.path));
+        let merged = if is_plain(info.path) { None } else { Some(merged(info.path)) };
         let path = Path::new(merged.as_deref().unwrap_or(info.path));
-        // The rules that fail only because of the path.
+
+        // The rules that fail only because of the path, if that may have other interpretations.
         let mut candidates = Vec::new();
         let mut matches_alias = false;
         for (index, rule) in self.0.iter().enumerate() {
@@ -87,8 +90,8 @@ impl Rules {
                 continue;
             }
             // Most requests match no alias, and need only this search.
-            if path.satisfies(rule, rule.denies, info.budget) {
-                if !rule.denies || path.satisfies(rule, false, info.budget) {
+            if path.satisfies(rule, rule.coverage, info.budget) {
+                if rule.coverage == Coverage::AsWritten || path.satisfies(rule, Coverage::AsWritten, info.budget) {
                     return Ok(Some(index));
                 }
                 matches_alias = true;
@@ -97,24 +100,43 @@ impl Rules {
                 candidates.push(rule);
             }
         }
+
+        // No rule matches the path as written, but a backend may read it as a path that one does match.
         if matches_alias {
             return Err(MatchError::Ambiguous);
         }
-        if !candidates.is_empty() {
-            for interpretation in paths_to_authorize(info.path).ok_or(MatchError::Ambiguous)? {
-                let path = Path::new(&interpretation);
-                if candidates.iter().any(|rule| path.satisfies(rule, rule.denies, info.budget)) {
-                    return Err(MatchError::Ambiguous);
-                }
+        if candidates.is_empty() {
+            return Ok(None);
+        }
+        for interpretation in paths_to_authorize(info.path).ok_or(MatchError::Ambiguous)? {
+            let path = Path::new(&interpretation);
+            if candidates.iter().any(|rule| path.satisfies(rule, rule.coverage, info.budget)) {
+                return Err(MatchError::Ambiguous);
             }
         }
         Ok(None)
     }
 }
 
+impl Rule {
+    fn new(rule: &config::Rule, patterns: &mut PatternCompiler) -> Result<Rule, String> {
+        let conditions = rule.when.iter().map(|condition| Condition::new(condition, patterns));
+        let conditions = conditions.collect::<Result<_, _>>()?;
+
+        let identifies_client = rule.when.iter().any(identifies_client);
+        let is_access_control = rule.status >= 400 || identifies_client;
+        let coverage = if is_access_control { Coverage::WithAliases } else { Coverage::AsWritten };
+        Ok(Rule { conditions, coverage, identifies_client })
+    }
+}
+
 /// Returns whether a condition tests the client's address, or that it lacks a header value such as a token.
 fn identifies_client(condition: &RuleCondition) -> bool {
-    matches!((&condition.test, condition.not), (RuleTest::Client(_), _) | (RuleTest::Header(..), true))
+    match condition.test {
+        RuleTest::Client(_) => true,
+        RuleTest::Header(..) => condition.not,
+        _ => false,
+    }
 }
 
 /// One interpretation of a request path.
@@ -138,27 +160,34 @@ struct Alias {
 impl Path<'_> {
     fn new(path: &str) -> Path<'_> {
         let compared = config::compared(path);
-        Path { decoded: compared.contains('%').then(|| config::decoded(path)), aliases: OnceCell::new(), compared }
+        let decoded = if compared.contains('%') { Some(config::decoded(path)) } else { None };
+        Path { compared, decoded, aliases: OnceCell::new() }
     }
 
-    /// Returns whether all path conditions of a rule hold. `with_aliases` applies to those that are not negated.
-    fn satisfies(&self, rule: &Rule, with_aliases: bool, budget: &MatchBudget) -> bool {
-        let text = |matcher: &Matcher| match (matcher, &self.decoded) {
-            (Matcher::Regex(_), Some(decoded)) => decoded,
-            _ => self.compared.as_bytes(),
-        };
-        rule.conditions.iter().all(|condition| match &condition.test {
-            Test::Path { written, lowercased } if with_aliases && !condition.not => {
-                // A prefix that ends within a UTF-8 sequence may match only as written.
-                written.iter().any(|one| matches!(one, Matcher::Prefix(_)) && one.matches(text(one), budget))
-                    || self
-                        .aliases(budget)
-                        .iter()
-                        .any(|alias| lowercased.iter().any(|one| alias.matches(one, rule, budget)))
+    /// Returns whether all path conditions of a rule hold. A negated condition never covers aliases.
+    fn satisfies(&self, rule: &Rule, coverage: Coverage, budget: &MatchBudget) -> bool {
+        rule.conditions.iter().all(|condition| {
+            let Test::Path { written, lowercased } = &condition.test else { return true };
+            if coverage == Coverage::AsWritten || condition.not {
+                return written.iter().any(|matcher| self.matches(matcher, budget)) != condition.not;
             }
-            Test::Path { written, .. } => written.iter().any(|one| one.matches(text(one), budget)) != condition.not,
-            _ => true,
+
+            // A prefix that ends within a UTF-8 sequence may match only as written.
+            let mut prefixes = written.iter().filter(|matcher| matches!(matcher, Matcher::Prefix(_)));
+            if prefixes.any(|prefix| self.matches(prefix, budget)) {
+                return true;
+            }
+
+            let aliases = self.aliases(budget);
+            aliases.iter().any(|alias| lowercased.iter().any(|matcher| alias.matches(matcher, rule, budget)))
         })
+    }
+
+    fn matches(&self, matcher: &Matcher, budget: &MatchBudget) -> bool {
+        match (matcher, &self.decoded) {
+            (Matcher::Regex(_), Some(decoded)) => matcher.matches(decoded, budget),
+            _ => matcher.matches(self.compared.as_bytes(), budget),
+        }
     }
 
     /// There are none once the budget is spent.
@@ -181,16 +210,47 @@ impl Alias {
         if rule.identifies_client {
             return pattern.is_match_in(Case::Ignored, path, budget) == Ok(true);
         }
-        let matches = |text: &[u8]| pattern.is_match_in(Case::IgnoredExceptRanges, text, budget) == Ok(true);
-        let probe = |start: &[u8], end: &[u8]| budget.take(path.len() / 8).is_ok() && matches(&[start, end].concat());
-        let rejects_slash = || probe(path, b"a/a/") && !probe(path, b"a/a");
-        // The regex must depend on the extension, and not on the name of the script.
-        let rejects_path_info = || {
-            let Some(stem) = path.strip_suffix(b".php/") else { return false };
-            let directory = &stem[..stem.iter().rposition(|byte| *byte == b'/').unwrap_or(0)];
-            probe(directory, b"/a.php/") && probe(directory, b"/zyx.php/") && !probe(stem, b".hph/")
-        };
-        matches(path) && !(self.adds_slash && (rejects_slash() || rejects_path_info()))
+
+        if pattern.is_match_in(Case::IgnoredExceptRanges, path, budget) != Ok(true) {
+            return false;
+        }
+        if !self.adds_slash {
+            return true;
+        }
+        let probe = Probe { pattern, path, budget };
+        !probe.rejects_trailing_slash() && !probe.rejects_path_info()
+    }
+}
+
+/// Tries a regex on variations of an alias, to find out whether it matches only because of the added slash.
+struct Probe<'a> {
+    pattern: &'a Pattern,
+    /// The decoded alias, which ends with a slash.
+    path: &'a [u8],
+    budget: &'a MatchBudget,
+}
+
+impl Probe<'_> {
+    /// Returns whether the regex is like `/$`.
+    fn rejects_trailing_slash(&self) -> bool {
+        self.matches(self.path, b"a/a/") && !self.matches(self.path, b"a/a")
+    }
+
+    /// Returns whether the regex is like `\.php/`: it depends on the extension, and not on the name of the script.
+    fn rejects_path_info(&self) -> bool {
+        let Some(stem) = self.path.strip_suffix(b".php/") else { return false };
+        let directory = &stem[..stem.iter().rposition(|byte| *byte == b'/').unwrap_or(0)];
+
+        let matches_any_script = self.matches(directory, b"/a.php/") && self.matches(directory, b"/zyx.php/");
+        matches_any_script && !self.matches(stem, b".hph/")
+    }
+
+    fn matches(&self, start: &[u8], end: &[u8]) -> bool {
+        // Copying the path counts against the budget too.
+        if self.budget.take(self.path.len() / 8).is_err() {
+            return false;
+        }
+        self.pattern.is_match_in(Case::IgnoredExceptRanges, &[start, end].concat(), self.budget) == Ok(true)
     }
 }
 
@@ -232,8 +292,11 @@ impl Condition {
             }
             Test::Header(name, matchers) => {
                 let mut values = info.headers.iter().filter(|(other, _)| is_alias(other, name));
-                values.any(|(_, value)| holds(matchers, value.as_bytes()))
-                    || (!info.headers.contains_key(name) && holds(matchers, b""))
+                if values.any(|(_, value)| holds(matchers, value.as_bytes())) {
+                    return true;
+                }
+                // An absent header counts as empty.
+                !info.headers.contains_key(name) && holds(matchers, b"")
             }
         }
     }

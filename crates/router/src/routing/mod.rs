@@ -87,11 +87,14 @@ impl<F> Delta<F> {
     /// Groups the fragments that have a hostname.
     fn by_hostname(&self) -> BTreeMap<&Domain, Delta<F>> {
         let mut groups: BTreeMap<&Domain, Delta<F>> = BTreeMap::new();
-        for (fragments, is_added) in [(&self.removed, false), (&self.added, true)] {
-            for fragment in fragments {
-                let Some(hostname) = fragment.hostname() else { continue };
-                let group = groups.entry(hostname).or_default();
-                if is_added { &mut group.added } else { &mut group.removed }.push(Arc::clone(fragment));
+        for fragment in &self.removed {
+            if let Some(hostname) = fragment.hostname() {
+                groups.entry(hostname).or_default().removed.push(Arc::clone(fragment));
+            }
+        }
+        for fragment in &self.added {
+            if let Some(hostname) = fragment.hostname() {
+                groups.entry(hostname).or_default().added.push(Arc::clone(fragment));
             }
         }
         groups
@@ -121,6 +124,7 @@ impl<F> IndexUpdates<F> {
         if let Some(other) = others.iter().find(|other| has_same_base(other) && other.delta.is(&delta)) {
             return Arc::clone(&other.new);
         }
+
         let empty = Index::default();
         let new = Arc::new(old.map_or(&empty, |old| old).after(hostname, &delta.removed, &delta.added));
         others.push(IndexUpdate { old: old.cloned(), delta, new: Arc::clone(&new) });
@@ -175,11 +179,14 @@ impl<F, H> Router<F, H> {
                 }
             }
         }
+
+        // Only the last change of each fragment is left. It affects the hosts of its old and its new version.
         for (name, new) in fragments {
             let old = self.fragments.get(name.as_str()).cloned();
             for host in old.iter().flat_map(|old| hosts_of(old)) {
                 edits.entry(host).or_default().fragments.removed.extend(old.clone());
             }
+
             let new = new.map(|mut new| {
                 new.share_domain(self.shared(&mut domains, new.domain()));
                 Arc::new(new)
@@ -187,11 +194,13 @@ impl<F, H> Router<F, H> {
             for host in new.iter().flat_map(|new| hosts_of(new)) {
                 edits.entry(host).or_default().fragments.added.extend(new.clone());
             }
+
             match new {
                 Some(new) => self.fragments.insert(name.shared(), new),
                 None => self.fragments.remove(name.as_str()),
             }
         }
+
         let mut updates = IndexUpdates(BTreeMap::new());
         for (name, edit) in edits {
             self.edit(&name, edit, &mut updates);
@@ -201,10 +210,12 @@ impl<F, H> Router<F, H> {
     /// Interns a domain among those of this batch and of the first listeners, which are usually all.
     fn shared(&self, domains: &mut BTreeSet<Domain>, domain: &Domain) -> Domain {
         let table = self.listeners.values().take(4).find_map(|hosts| hosts.tables.get(DomainKey::of(domain)));
-        table.map(|table| &table.name().domain).or(domains.get(domain)).cloned().unwrap_or_else(|| {
-            domains.insert(domain.clone());
-            domain.clone()
-        })
+        if let Some(known) = table.map(|table| &table.name().domain).or(domains.get(domain)) {
+            return known.clone();
+        }
+
+        domains.insert(domain.clone());
+        domain.clone()
     }
 
     fn edit(&mut self, name: &HostName, edit: Edit<F, H>, updates: &mut IndexUpdates<F>) {
@@ -215,6 +226,7 @@ impl<F, H> Router<F, H> {
             let index = updates.apply(&name.domain, Some(hostname), old.map(|old| &old.index), delta);
             hosts.set_hostname(hostname, HostnameTable { host: name.domain.clone(), index, exclusive });
         }
+
         let old = hosts.tables.get(DomainKey::of(&name.domain));
         let mut table = old.map_or_else(|| HostTable::new(name.clone()), |table| HostTable::clone(table));
         if let Some(host) = edit.host {
@@ -225,7 +237,9 @@ impl<F, H> Router<F, H> {
             let old = old.map(|table| table.index()).filter(|index| !index.is_empty());
             table.set_index(updates.apply(&name.domain, None, old, edit.fragments));
         }
-        hosts.tables.set(&name.domain, (!table.is_empty()).then(|| Arc::new(table)));
+
+        let table = if table.is_empty() { None } else { Some(Arc::new(table)) };
+        hosts.tables.set(&name.domain, table);
         if hosts.tables.is_empty() {
             self.listeners.remove(&name.listener);
         }

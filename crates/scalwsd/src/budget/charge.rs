@@ -135,6 +135,7 @@ impl Holder {
         let frees = self.frees(state.activity);
         let before = std::mem::replace(&mut state.releasing, frees);
         for resource in [Resource::Memory, Resource::Descriptors] {
+            // The share may have shrunk. The wrapping addition then subtracts.
             let growth = frees.of(resource).wrapping_sub(before.of(resource));
             self.budget.releasing[resource as usize].fetch_add(growth, Ordering::Relaxed);
         }
@@ -142,12 +143,14 @@ impl Holder {
 
     /// Brings the share of an evicted charge in `Budget::releasing` up to date.
     pub(super) fn update_releasing(&self) {
-        if self.is_evicted.load(Ordering::Relaxed) {
-            let mut state = self.state.lock();
-            // A dropped charge is pinned.
-            if state.activity != Activity::Pinned {
-                self.set_releasing(&mut state);
-            }
+        if !self.is_evicted.load(Ordering::Relaxed) {
+            return;
+        }
+
+        let mut state = self.state.lock();
+        // A dropped charge is pinned.
+        if state.activity != Activity::Pinned {
+            self.set_releasing(&mut state);
         }
     }
 
@@ -160,6 +163,7 @@ impl Holder {
             }
             self.set_releasing(&mut state);
         }
+
         self.is_evicted.store(true, Ordering::Release);
         self.owner.wake();
         true
@@ -185,6 +189,7 @@ impl Charge {
             is_evicted: AtomicBool::new(false),
             owner: AtomicWaker::new(),
         });
+
         let slot = budget.registries[registry].lock().insert(Arc::clone(&holder));
         budget.add(Resource::Memory, cost.bytes);
         budget.add(Resource::Descriptors, cost.descriptors);
@@ -228,7 +233,8 @@ impl Charge {
 
     /// Attributes this HTTP/2 connection to the namespace of one of its streams, if that has a backend.
     pub(crate) fn copy_namespace(&self, stream: &Charge) {
-        if let namespace @ 1.. = stream.holder.namespace.load(Ordering::Relaxed) {
+        let namespace = stream.holder.namespace.load(Ordering::Relaxed);
+        if namespace != 0 {
             self.holder.namespace.store(namespace, Ordering::Relaxed);
         }
     }
@@ -272,7 +278,10 @@ impl Charge {
 
     /// Reserves the memory of a head, unless it is within the fixed cost of a request.
     pub(crate) fn reserve_head(&self, bytes: u64) -> Option<Reservation> {
-        (bytes > Cost::ORDINARY_HEAD_BYTES).then(|| self.reserve(bytes))
+        if bytes <= Cost::ORDINARY_HEAD_BYTES {
+            return None;
+        }
+        Some(self.reserve(bytes))
     }
 
     /// Returns whether a request may go on to wait with a head of this size, and counts a refusal otherwise.
@@ -292,7 +301,10 @@ impl Charge {
         let budget = &self.holder.budget;
         let client = self.holder.client();
         let mut share = budget.windows.share(&client);
-        (!budget.is_scarce() && share.grow_to(bytes)).then_some(share)
+        if budget.is_scarce() || !share.grow_to(bytes) {
+            return None;
+        }
+        Some(share)
     }
 
     /// Reserves the memory of an encoder, unless the client or the namespace has its share, or the budget has no room.
@@ -301,6 +313,7 @@ impl Charge {
         let client = self.holder.client();
         let mut of_client = budget.client_encoders.share(&client);
         let mut of_namespace = budget.namespace_encoders.share(&self.holder.namespace.load(Ordering::Relaxed));
+
         let has_room = budget.metrics.used(Resource::Memory) + bytes <= budget.limits.total.bytes;
         let is_granted = has_room && of_client.grow_to(bytes) && of_namespace.grow_to(bytes);
         if !is_granted {
@@ -341,6 +354,7 @@ impl Charge {
                 Poll::Pending if was_evicted => return Poll::Ready(None),
                 Poll::Pending => {}
             }
+
             // An eviction during the poll may have come too late for an inner call.
             if self.poll_evicted(cx).is_ready() {
                 cx.waker().wake_by_ref();
@@ -354,12 +368,14 @@ impl Drop for Charge {
     fn drop(&mut self) {
         let Holder { budget, cost, state, .. } = &*self.holder;
         budget.registries[self.registry].lock().remove(self.slot);
+
         let releasing = {
             let mut state = state.lock();
             // An eviction in progress may still hold a reference.
             state.activity = Activity::Pinned;
             state.releasing
         };
+
         for resource in [Resource::Memory, Resource::Descriptors] {
             budget.metrics.subtract(resource, cost.of(resource));
             if releasing != Cost::default() {
@@ -416,7 +432,7 @@ impl Reservation {
         let Holder { budget, namespace, state, .. } = &*self.holder;
         let namespace = namespace.load(Ordering::Relaxed);
         let client = state.lock().client;
-        let backend = (namespace != 0).then(|| BackendId::of_namespace(namespace));
+        let backend = if namespace == 0 { None } else { Some(BackendId::of_namespace(namespace)) };
         Charge::new(budget, Cost::CLIENT_CONNECTION, Activity::Request(backend), client)
     }
 

@@ -50,7 +50,7 @@ impl ErrorPages {
 
     /// Returns the pool that receives requests when the selected share has no members.
     pub(super) fn fallback_pool(&self) -> Option<&Pool> {
-        self.when_empty.then_some(&self.pool)
+        if self.when_empty { Some(&self.pool) } else { None }
     }
 
     /// Returns whether a proxy-generated status has an error page.
@@ -87,13 +87,17 @@ impl ErrorPages {
         headers: &HeaderMap,
         evaluation: &PolicyEvaluation<'_>,
     ) -> Option<Box<Request<Bytes>>> {
-        self.statuses.first()?;
+        if self.statuses.is_empty() {
+            return None;
+        }
+
         // These headers describe the original resource. An error page must not be 304 or 206.
         let about_another = |name: &str| name == "range" || name.starts_with("if-") || name.starts_with("content-");
         let kept = headers.iter().filter(|(name, _)| !about_another(name.as_str()));
         let mut request = Box::new(Request::new(Bytes::new()));
         *request.method_mut() = if original.method == Method::HEAD { Method::HEAD } else { Method::GET };
         *request.headers_mut() = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
+
         // Removed but not set: a value may be a credential for the backend, and the error backend may be shared.
         HeaderEdits::removing(evaluation.reserved()).apply(request.headers_mut());
         self.set_error_headers(original, request.headers_mut());
@@ -112,13 +116,17 @@ impl ErrorPages {
         let UpstreamResponse { response, connection, .. } = upstream;
         let status = response.status();
         let challenges: Vec<_> = response.headers().get_all(WWW_AUTHENTICATE).iter().cloned().collect();
+
+        // Reading the rest of the response keeps its connection reusable.
         if is_request_sent(&record) {
             ResponseBody::upstream(response, 0, Some(deadline()), Box::new(connection))
                 .into_body()
                 .discard(self.pool.budget());
         }
+
         record.explain(format!("upstream status {} was replaced with an error page", status.as_u16()));
         let mut response = self.page(Reason::ErrorPage, status, request, record, charge).await;
+
         // Clients need the challenge to authenticate (RFC 9110 section 11.6.1).
         for challenge in challenges {
             response.headers_mut().append(WWW_AUTHENTICATE, challenge);
@@ -136,28 +144,27 @@ impl ErrorPages {
         charge: &Charge,
     ) -> Response<ResponseBody> {
         request.headers_mut().insert(CODE, status.as_u16().into());
-        match self.pool.send_head(request, deadline()).await {
-            Ok(mut upstream) if !upstream.response.status().is_informational() => {
-                upstream.charge_to(charge);
-                let UpstreamResponse { mut response, connection, .. } = upstream;
-                if self.keep_status {
-                    *response.status_mut() = status;
-                }
-                record.reason = Some(reason);
-                record.set_status(response.status());
-                for_client(ResponseBody::upstream(
-                    response,
-                    TIMEOUT_MS,
-                    None,
-                    Box::new(InFlight { record, connection }),
-                ))
-            }
-            Ok(_) => local_response(record, reason, status),
+        let mut upstream = match self.pool.send_head(request, deadline()).await {
+            Ok(upstream) => upstream,
             Err(error) => {
                 tracing::warn!(%error, repeats = true, "failed to fetch an error page");
-                local_response(record, reason, status)
+                return local_response(record, reason, status);
             }
+        };
+        if upstream.response.status().is_informational() {
+            return local_response(record, reason, status);
         }
+
+        upstream.charge_to(charge);
+        let UpstreamResponse { mut response, connection, .. } = upstream;
+        if self.keep_status {
+            *response.status_mut() = status;
+        }
+        record.reason = Some(reason);
+        record.set_status(response.status());
+
+        let in_flight = Box::new(InFlight { record, connection });
+        for_client(ResponseBody::upstream(response, TIMEOUT_MS, None, in_flight))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Finishes the request record and releases the upstream connection when a response body ends.
 
-use crate::protocol::body::BodyObserver;
+use crate::protocol::body::{BodyEnd, BodyObserver};
 use crate::telemetry::RequestRecord;
 use crate::upstream::ActiveConnection;
 
@@ -16,18 +16,18 @@ pub(super) fn is_request_sent(record: &RequestRecord) -> bool {
     record.progress.as_ref().is_none_or(|progress| progress.is_done())
 }
 
-fn record_end(record: &mut RequestRecord, bytes: u64, complete: bool) {
-    record.set_sent(bytes, complete);
-    if !complete {
+fn record_end(record: &mut RequestRecord, bytes: u64, end: BodyEnd) {
+    record.set_sent(bytes, end);
+    if end == BodyEnd::Aborted {
         record.telemetry().metrics.responses_aborted.inc();
         record.explain("the response was aborted");
     }
 }
 
 impl BodyObserver for InFlight {
-    fn on_end(mut self: Box<Self>, bytes: u64, complete: bool) {
-        record_end(&mut self.record, bytes, complete);
-        if complete && is_request_sent(&self.record) {
+    fn on_end(mut self: Box<Self>, bytes: u64, end: BodyEnd) {
+        record_end(&mut self.record, bytes, end);
+        if end == BodyEnd::Complete && is_request_sent(&self.record) {
             self.connection.release();
         }
     }
@@ -38,7 +38,7 @@ impl BodyObserver for InFlight {
 }
 
 impl BodyObserver for RequestRecord {
-    fn on_end(mut self: Box<Self>, bytes: u64, complete: bool) {
-        record_end(&mut self, bytes, complete);
+    fn on_end(mut self: Box<Self>, bytes: u64, end: BodyEnd) {
+        record_end(&mut self, bytes, end);
     }
 }

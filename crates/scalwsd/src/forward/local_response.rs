@@ -6,7 +6,7 @@ use http::{Response, StatusCode};
 use router::Reason;
 
 use crate::policy::Denial;
-use crate::protocol::body::ResponseBody;
+use crate::protocol::body::{BodyEnd, ResponseBody};
 use crate::telemetry::RequestRecord;
 
 /// Marks an error response that the proxy generated.
@@ -49,7 +49,8 @@ pub fn fixed_response(
 ) -> Response<ResponseBody> {
     record.reason = Some(reason);
     record.set_status(status);
-    record.set_sent(if *record.method() == http::Method::HEAD { 0 } else { body.len() as u64 }, true);
+    let bytes = if *record.method() == http::Method::HEAD { 0 } else { body.len() as u64 };
+    record.set_sent(bytes, BodyEnd::Complete);
     let mut response = Response::new(ResponseBody::fixed(body));
     *response.status_mut() = status;
     if status >= StatusCode::BAD_REQUEST {

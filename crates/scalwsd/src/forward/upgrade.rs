@@ -10,7 +10,7 @@ use router::Reason;
 
 use super::in_flight::{InFlight, is_request_sent};
 use super::local_response;
-use crate::protocol::body::{ReceivedBody, ResponseBody};
+use crate::protocol::body::{BodyEnd, ReceivedBody, ResponseBody};
 use crate::protocol::headers::{for_client, has_token};
 use crate::protocol::http1::Connection;
 use crate::protocol::pipe::pipe;
@@ -44,7 +44,7 @@ fn protocols(headers: &HeaderMap) -> Option<Vec<String>> {
             protocols.push(protocol.to_owned());
         }
     }
-    (!protocols.is_empty()).then_some(protocols)
+    if protocols.is_empty() { None } else { Some(protocols) }
 }
 
 fn set_upgrade_headers(headers: &mut HeaderMap, protocols: &[String]) {
@@ -63,8 +63,11 @@ fn accept_of(key: &[u8]) -> String {
 impl UpgradeRequest {
     /// Returns `None` if the request is to be forwarded without an upgrade.
     pub(super) fn parse(head: &Parts) -> Option<UpgradeRequest> {
-        let is_valid = |_: &_| head.version == Version::HTTP_11 && has_token(&head.headers, &CONNECTION, "upgrade");
-        let protocols = protocols(&head.headers).filter(is_valid)?;
+        let protocols = protocols(&head.headers)?;
+        if head.version != Version::HTTP_11 || !has_token(&head.headers, &CONNECTION, "upgrade") {
+            return None;
+        }
+
         let accept = head.headers.get(SEC_WEBSOCKET_KEY).map(|key| accept_of(key.as_bytes()));
         Some(UpgradeRequest { protocols, accept })
     }
@@ -86,7 +89,9 @@ impl UpgradeRequest {
         let accept = headers.get(SEC_WEBSOCKET_ACCEPT).map(HeaderValue::as_bytes);
         let has_accept = self.accept.as_ref().is_none_or(|expected| accept == Some(expected.as_bytes()));
         let is_valid = |one: &String| self.offers(one) && (has_accept || !one.eq_ignore_ascii_case("websocket"));
-        protocols(headers).filter(|protocols| protocols.iter().all(is_valid))
+
+        let protocols = protocols(headers)?;
+        if protocols.iter().all(is_valid) { Some(protocols) } else { None }
     }
 
     /// Validates the member's 101 response, and returns it with its tunnel.
@@ -101,6 +106,7 @@ impl UpgradeRequest {
             in_flight.record.explain("the 101 response does not match the request's Upgrade or Sec-WebSocket-Key");
             return local_response(in_flight.record, Reason::UpstreamError, StatusCode::BAD_GATEWAY);
         };
+
         in_flight.record.set_status(StatusCode::SWITCHING_PROTOCOLS);
         let body = ResponseBody::Upgrade(Box::new(move |client| Box::pin(tunnel(in_flight, client, member, idle_ms))));
         let mut response = for_client(response.map(|_| body));
@@ -130,8 +136,9 @@ async fn tunnel(mut in_flight: InFlight, client: Connection, member: Connection,
     let _active = ActiveTunnel::new(&in_flight.record.telemetry().metrics.tunnels_active);
     // This stays if the task is cancelled.
     in_flight.record.explain("the proxy closed the tunnel, because it is overloaded or stopping");
+
     let outcome = pipe(client.memory(), client, member, idle_ms).await;
-    in_flight.record.set_sent(outcome.sent, true);
+    in_flight.record.set_sent(outcome.sent, BodyEnd::Complete);
     in_flight.record.tunnel_received = outcome.received;
     in_flight.record.why = outcome.why;
 }

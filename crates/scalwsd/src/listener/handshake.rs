@@ -14,7 +14,7 @@ use tokio::io::{AsyncWriteExt, ReadBuf};
 use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls};
 use super::shutdown::stopped;
-use super::stream::Stream;
+use super::stream::{Payload, Stream};
 use crate::budget::MeteredStream;
 use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::TlsMark;
@@ -122,11 +122,11 @@ pub(super) async fn serve(proxy: Arc<Proxy>, socket: MeteredStream, mut accepted
             serve_tls(proxy, socket, accepted, version).await;
         }
         Ok(Ok(Established::Terminated(stream, socket))) => {
-            Box::pin(stream.relay(&proxy, Connection::new(socket), true, accepted)).await;
+            Box::pin(stream.relay(&proxy, Connection::new(socket), Payload::Plaintext, accepted)).await;
         }
         Ok(Ok(Established::Passthrough(stream, socket, taken))) => {
             let client = Connection::new(socket).with_input(taken.into());
-            Box::pin(stream.relay(&proxy, client, false, accepted)).await;
+            Box::pin(stream.relay(&proxy, client, Payload::Passthrough, accepted)).await;
         }
         Ok(Err(error)) => {
             proxy.metrics().handshakes_failed.inc();

@@ -33,13 +33,22 @@ pub(super) struct Stream {
     mark: Option<TlsMark>,
 }
 
+/// What the proxy reads from the client of a stream.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Payload {
+    /// The bytes of a raw listener, or those of a terminated TLS connection. The pool's TLS settings apply.
+    Plaintext,
+    /// TLS records, which the member decrypts.
+    Passthrough,
+}
+
 /// Serves a connection of a raw listener.
 pub(super) async fn serve_raw(proxy: &Proxy, socket: MeteredStream, accepted: Box<Accepted>) {
     let stream = Stream::route(proxy, &proxy.snapshot.load(), &accepted, None, None);
     if let Some(mut stream) = stream
         && stream.prepare(&socket).await
     {
-        stream.relay(proxy, Connection::new(socket), true, accepted).await;
+        stream.relay(proxy, Connection::new(socket), Payload::Plaintext, accepted).await;
     }
 }
 
@@ -69,6 +78,7 @@ impl Stream {
         let format = accepted_by.options.access_log;
         let mut record = StreamRecord::new(proxy.telemetry.clone(), protocol, *client, listener.port, format);
         record.host = server_name.unwrap_or("").into();
+
         let backend = snapshot.stream_route(*listener, server_name).and_then(|route| {
             record.fragment = route.fragment.map(|fragment| fragment.name().clone());
             if !route.is_logged() {
@@ -78,8 +88,14 @@ impl Stream {
             record.series = route.series(backend.as_ref().ok());
             backend
         });
-        let backend = backend.inspect_err(|refusal| record.set_refused(&(*refusal).into())).ok()?;
-        Some(Stream { record, backend, server_name: server_name.map(Box::from), mark })
+
+        match backend {
+            Ok(backend) => Some(Stream { record, backend, server_name: server_name.map(Box::from), mark }),
+            Err(refusal) => {
+                record.set_refused(&refusal.into());
+                None
+            }
+        }
     }
 
     /// Enables TCP keepalive. Returns `false` if the pool is empty, so that no TLS handshake is started in vain.
@@ -98,16 +114,10 @@ impl Stream {
         self.record.set_refused(error);
     }
 
-    /// Connects to a member and relays until both sides close. `is_plaintext` enables the pool's TLS settings.
+    /// Connects to a member and relays until both sides close.
     ///
     /// A stream has no graceful shutdown, so a drain waits for it.
-    pub(super) async fn relay(
-        mut self,
-        proxy: &Proxy,
-        client: Connection,
-        is_plaintext: bool,
-        accepted: Box<Accepted>,
-    ) {
+    pub(super) async fn relay(mut self, proxy: &Proxy, client: Connection, payload: Payload, accepted: Box<Accepted>) {
         let charge = &accepted.charge;
         charge.begin_request(accepted.client.ip());
         charge.set_backend(self.backend.pool.id);
@@ -118,18 +128,13 @@ impl Stream {
         let _state = charge.reserve(Cost::REQUEST_BYTES);
         let _member_socket = proxy.budget.pin(Cost::DESCRIPTOR);
         proxy.budget.pace().await;
+
         let is_own = |address| proxy.snapshot.load().is_own_listener(Transport::Tcp, address);
-        let public_port = accepted.proxy_protocol_port.or(accepted.accepted_by.options.forwarding.public_port);
-        let header = self.backend.proxy_protocol.map(|version| ProxyHeader {
-            version,
-            client: accepted.client,
-            local: accepted.local,
-            port: public_port.unwrap_or(accepted.listener.port),
-        });
+        let header = self.proxy_header(&accepted);
+        let with_tls = payload == Payload::Plaintext;
         let pool = &self.backend.pool;
         // Boxed, so that the memory is freed after the handshake.
-        let connecting =
-            Box::pin(pool.stream(CONNECT_MS, is_plaintext, header.as_ref(), charge, is_own, &mut self.record));
+        let connecting = Box::pin(pool.stream(CONNECT_MS, with_tls, header.as_ref(), charge, is_own, &mut self.record));
         let connected = charge.unless_evicted(connecting).await;
         let (member, _load) = match connected {
             Some(Ok(connected)) => connected,
@@ -138,6 +143,7 @@ impl Stream {
         };
         self.record.set_forwarded();
         charge.set_responding();
+
         let member = InspectReader::new(member, |bytes| self.record.count_sent(bytes.len()));
         let member = InspectWriter::new(member, |bytes| self.record.count_received(bytes.len()));
         let idle_ms = accepted.accepted_by.options.stream_idle_ms.unwrap_or(IDLE_MS);
@@ -147,6 +153,14 @@ impl Stream {
             () = charge.evicted() => Some(EVICTED.into()),
         };
         self.record.why = why;
+    }
+
+    /// Returns the PROXY protocol header with which the connection to the member starts, if any.
+    fn proxy_header(&self, accepted: &Accepted) -> Option<ProxyHeader> {
+        let version = self.backend.proxy_protocol?;
+        let public_port = accepted.proxy_protocol_port.or(accepted.accepted_by.options.forwarding.public_port);
+        let port = public_port.unwrap_or(accepted.listener.port);
+        Some(ProxyHeader { version, client: accepted.client, local: accepted.local, port })
     }
 
     /// Waits until the client's address is denied, or the configuration has not led to the stream's backend for the
@@ -165,6 +179,7 @@ impl Stream {
                     }
                 }
             }
+
             if let Some(deadline) = deadline {
                 sleep_until(deadline.min(Instant::now() + CHECK_INTERVAL)).await;
             } else {
@@ -177,6 +192,7 @@ impl Stream {
 
     fn check(&self, snapshot: &Snapshot, accepted: &Accepted) -> Result<(), Refusal> {
         let route = snapshot.stream_route(accepted.listener, self.server_name.as_deref())?;
-        admit(route, accepted, self.mark)?.current_pool(&self.backend.name).map(drop)
+        admit(route, accepted, self.mark)?.current_pool(&self.backend.name)?;
+        Ok(())
     }
 }

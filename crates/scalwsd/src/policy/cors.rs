@@ -34,29 +34,38 @@ impl Cors {
         // Browsers take `*` literally in a request with credentials.
         let is_replaced =
             |list: &str| cors.gateway_api && cors.credentials && list.split(',').any(|name| name.trim() == "*");
+
         let max_age = cors.max_age.to_string();
-        let all = [
-            (ACCESS_CONTROL_ALLOW_CREDENTIALS, cors.credentials.then_some("true")),
+        let configured = [
+            (ACCESS_CONTROL_ALLOW_CREDENTIALS, if cors.credentials { Some("true") } else { None }),
             (ACCESS_CONTROL_ALLOW_METHODS, Some(&cors.methods)),
             (ACCESS_CONTROL_ALLOW_HEADERS, Some(&cors.headers)),
             (ACCESS_CONTROL_EXPOSE_HEADERS, cors.expose.as_deref()),
             (ACCESS_CONTROL_MAX_AGE, Some(&max_age)),
         ];
-        let is_sent = |text: &&str| !(is_replaced(text) || cors.gateway_api && text.is_empty());
-        let given = all
-            .into_iter()
-            .filter_map(|(name, text)| Some(HeaderValue::from_str(text.filter(is_sent)?).map(|v| (name, v))));
-        let granted = given.collect::<Result<_, _>>().map_err(|_| Fault::invalid("cors: invalid header value"))?;
-        let echoed = [
-            is_replaced(&cors.methods).then_some((ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_REQUEST_METHOD)),
-            is_replaced(&cors.headers).then_some((ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_REQUEST_HEADERS)),
-        ];
-        let exposes_all = cors.expose.as_deref().is_some_and(is_replaced);
+        let mut granted = Vec::new();
+        for (name, text) in configured {
+            let Some(text) = text else { continue };
+            if is_replaced(text) || (cors.gateway_api && text.is_empty()) {
+                continue;
+            }
+            let value = HeaderValue::from_str(text).map_err(|_| Fault::invalid("cors: invalid header value"))?;
+            granted.push((name, value));
+        }
+
+        let mut echoed = Vec::new();
+        if is_replaced(&cors.methods) {
+            echoed.push((ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_REQUEST_METHOD));
+        }
+        if is_replaced(&cors.headers) {
+            echoed.push((ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_REQUEST_HEADERS));
+        }
+
         Ok(Cors {
             is_constant: router::cors::is_constant(cors),
-            granted,
-            echoed: echoed.into_iter().flatten().collect(),
-            exposes_all,
+            granted: granted.into(),
+            echoed: echoed.into(),
+            exposes_all: cors.expose.as_deref().is_some_and(is_replaced),
         })
     }
 
@@ -73,6 +82,7 @@ impl Cors {
     pub(super) fn decorate(&self, grant: Option<Grant>, headers: &mut HeaderMap) {
         headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
         headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
+
         if let Some(Grant { origin, echoed }) = grant {
             if self.exposes_all
                 && !headers.is_empty()
@@ -86,6 +96,7 @@ impl Cors {
             }
             headers.extend(echoed);
         }
+
         // Needed for disallowed origins too, or a cache could serve this response to an allowed one.
         if !self.is_constant && !has_token(headers, &VARY, "origin") {
             headers.append(VARY, HeaderValue::from_static("Origin"));

@@ -36,6 +36,7 @@ impl From<EarlyResponse> for Denial {
             denial.why = early.to_string().into();
         }
         denial.reason = early.reason();
+
         if let EarlyResponse::Rule(response) = early
             && let Some(body) = response.body
         {
@@ -67,8 +68,10 @@ impl Denial {
 
     /// Removes and returns the `Set-Cookie` values if this response starts a login.
     pub(crate) fn take_login_cookies(&mut self) -> Vec<HeaderValue> {
-        let is_login = self.reason == Reason::Oidc;
-        self.headers.extract_if(.., |(name, _)| is_login && *name == SET_COOKIE).map(|(_, value)| value).collect()
+        if self.reason != Reason::Oidc {
+            return Vec::new();
+        }
+        self.headers.extract_if(.., |(name, _)| *name == SET_COOKIE).map(|(_, value)| value).collect()
     }
 
     /// Returns whether this says more than that the client lacks credentials for a token or a login: it starts the
@@ -81,13 +84,18 @@ impl Denial {
     /// Combines denials for `satisfy: any`: keeps all challenges, and prefers a decisive denial, and then any other
     /// status to 403.
     pub(super) fn after(mut self, earlier: Option<Denial>) -> Denial {
-        match earlier {
-            Some(earlier) if earlier.is_decisive() => return earlier,
-            Some(_) if self.is_decisive() => {}
-            Some(earlier) if earlier.status == self.status => drop(self.headers.splice(..0, earlier.headers)),
-            Some(earlier) if self.status == StatusCode::FORBIDDEN => return earlier,
-            _ => {}
+        let Some(earlier) = earlier else { return self };
+        if earlier.is_decisive() {
+            return earlier;
         }
-        self
+        if self.is_decisive() {
+            return self;
+        }
+
+        if earlier.status == self.status {
+            self.headers.splice(..0, earlier.headers);
+            return self;
+        }
+        if self.status == StatusCode::FORBIDDEN { earlier } else { self }
     }
 }

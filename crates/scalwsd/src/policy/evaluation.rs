@@ -71,7 +71,7 @@ impl<'a> PolicyEvaluation<'a> {
 
     /// Returns the memory of the headers that wait for the response, in bytes.
     pub(crate) fn memory(&self) -> u64 {
-        let of_services = self.auth_output.for_client.iter().map(|(_, value, _)| value);
+        let of_services = self.auth_output.for_client.iter().map(|header| &header.value);
         self.response_values.iter().flatten().chain(of_services).map(headers::value_memory).sum()
     }
 
@@ -289,9 +289,9 @@ impl<'a> PolicyEvaluation<'a> {
             edits.apply_exact(response.headers_mut());
         }
 
-        for (name, value, always) in self.auth_output.for_client {
-            if always || response.status() < StatusCode::BAD_REQUEST {
-                response.headers_mut().append(name, value);
+        for header in self.auth_output.for_client {
+            if header.always || response.status() < StatusCode::BAD_REQUEST {
+                response.headers_mut().append(header.name, header.value);
             }
         }
         if let Some((cors, grant)) = self.cors {

@@ -41,12 +41,14 @@ impl HeaderChanges {
         if body.request_headers.is_none() && body.response_headers.is_empty() {
             return Ok(None);
         }
+
         let file = body.request_headers.as_ref().map(|file| read_file("requestHeaders", file, keys)).transpose()?;
         let request = file.into_iter().flatten().map(|(name, value)| Ok((changeable_name(&name)?, value)));
         let response = body.response_headers.iter().map(|header| {
             let config::ResponseHeader { name, value, append, only_on_success } = header.clone();
             Ok(ResponseHeader { name: changeable_name(&name)?, value, append, only_on_success })
         });
+
         Ok(Some(HeaderChanges {
             request: request.collect::<Result<_, Fault>>()?,
             response: response.collect::<Result<_, Fault>>()?,
@@ -79,7 +81,8 @@ pub(crate) fn expand_headers(templates: &[(HeaderName, Template)], info: &Reques
 
 /// Expands a header's template. Returns `None` for a value that is empty or invalid.
 pub(super) fn header_value(info: &RequestInfo<'_>, template: &Template) -> Option<HeaderValue> {
-    HeaderValue::from_str(info.text(template).trim()).ok().filter(|value| !value.is_empty())
+    let value = HeaderValue::from_str(info.text(template).trim()).ok()?;
+    if value.is_empty() { None } else { Some(value) }
 }
 
 /// Parses the name of a header that is not reserved for the proxy.

@@ -122,10 +122,24 @@ impl Shard {
     fn evict(&mut self, now_ns: u64) {
         let mut owing: Vec<(Key, u64)> = self.due.drain().filter(|(_, due)| *due > now_ns).collect();
         owing.sort_unstable_by_key(|((rate, _), due)| (*rate, Reverse(*due)));
+
+        // Rank each client within its rate, heaviest first, and keep the best ranks of all rates.
         let by_rate = owing.chunk_by(|((one, _), _), ((other, _), _)| one == other);
         let mut ranked: Vec<_> = by_rate.flat_map(|clients| clients.iter().enumerate()).collect();
         ranked.sort_by_key(|(rank, _)| *rank);
         self.due.extend(ranked.into_iter().take(SHARD_MAX * 3 / 4).map(|(_, counter)| *counter));
+    }
+}
+
+impl Rate {
+    fn new(policy: &PolicyName, rate: &config::Rate, counters: &Counters) -> Rate {
+        let interval_ns = u64::from(rate.seconds) * 1_000_000_000 / u64::from(rate.requests.max(1));
+        let interval_ns = interval_ns.min(DEBT_MAX_NS / (u64::from(rate.burst) + 1));
+        let tolerance_ns = interval_ns * u64::from(rate.burst);
+
+        // A changed rate gets new counters. Debt from a slow rate would block clients long after it is raised.
+        let id = counters.hasher.hash_one((policy, rate.requests, rate.seconds, rate.burst));
+        Rate { id, interval_ns, tolerance_ns }
     }
 }
 
@@ -136,32 +150,29 @@ impl Limits {
         counters: &Arc<Counters>,
         store: &Arc<RateLimitStore>,
     ) -> Result<Limits, Fault> {
-        let rate = |rate: &config::Rate| {
-            let interval_ns = u64::from(rate.seconds) * 1_000_000_000 / u64::from(rate.requests.max(1));
-            let interval_ns = interval_ns.min(DEBT_MAX_NS / (u64::from(rate.burst) + 1));
-            let tolerance_ns = interval_ns * u64::from(rate.burst);
-            // A changed rate gets new counters. Debt from a slow rate would block clients long after it is raised.
-            let id = counters.hasher.hash_one((name, rate.requests, rate.seconds, rate.burst));
-            Rate { id, interval_ns, tolerance_ns }
-        };
-        let mut rates: Vec<Rate> = limits.rates.iter().map(rate).collect();
+        let mut rates: Vec<Rate> = limits.rates.iter().map(|rate| Rate::new(name, rate, counters)).collect();
+        // Equal rates can share a counter, which would then count each request twice.
         rates.sort_unstable_by_key(|rate| (rate.interval_ns, rate.tolerance_ns));
         rates.dedup_by_key(|rate| (rate.interval_ns, rate.tolerance_ns));
+
+        let status =
+            StatusCode::from_u16(limits.status).map_err(|_| Fault::invalid("limits.status: invalid status code"))?;
+        let fleet_wide = if limits.fleet_wide {
+            Some(FleetWide { store: Arc::clone(store), namespace: name.namespace[..].into(), policy: name.to_name() })
+        } else {
+            None
+        };
+
         Ok(Limits {
             id: counters.hasher.hash_one(name),
             rates: rates.into(),
             concurrent: limits.concurrent,
             exempt: Networks::new(&limits.exempt),
-            status: StatusCode::from_u16(limits.status)
-                .map_err(|_| Fault::invalid("limits.status: invalid status code"))?,
+            status,
             key: limits.key.clone(),
             per_route: limits.per_route,
             counters: Arc::clone(counters),
-            fleet_wide: limits.fleet_wide.then(|| FleetWide {
-                store: Arc::clone(store),
-                namespace: name.namespace[..].into(),
-                policy: name.to_name(),
-            }),
+            fleet_wide,
         })
     }
 
@@ -183,7 +194,10 @@ impl Limits {
             Some(LimitKey::Claim(_)) => request.claim.map(Client::Claim),
             Some(LimitKey::AllClients) => Some(Client::All),
         };
-        (route.map(|name| name.source), keyed.unwrap_or(Client::Address(client_key(request.address))))
+
+        // A request that lacks the key counts for its address.
+        let client = keyed.unwrap_or(Client::Address(client_key(request.address)));
+        (route.map(|name| name.source), client)
     }
 
     /// Returns the hash that identifies the client of a request in this process.
@@ -196,9 +210,12 @@ impl Limits {
         if self.exempt.contains(request.address) {
             return Ok(None);
         }
+
         let client = self.client(request);
         let key = (self.id, client);
         let mut shard = self.counters.shard(key);
+
+        // Check every limit before any counter changes.
         if self.concurrent.is_some_and(|most| shard.in_flight.get(&key).copied().unwrap_or(0) >= most) {
             return Err(Denial::new(Reason::Concurrent, self.status, "concurrent request limit exceeded"));
         }
@@ -206,6 +223,7 @@ impl Limits {
         if self.rates.iter().any(|rate| owed(rate) > rate.tolerance_ns) {
             return Err(self.rate_exceeded());
         }
+
         if shard.due.len() + self.rates.len() > SHARD_MAX {
             shard.evict(now_ns);
         }
@@ -213,6 +231,7 @@ impl Limits {
             let due = shard.due.entry((rate.id, client)).or_default();
             *due = now_ns.max(*due).saturating_add(rate.interval_ns);
         }
+
         if self.concurrent.is_none() {
             return Ok(None);
         }
@@ -238,6 +257,7 @@ impl Limits {
         if self.exempt.contains(request.address) {
             return Ok(());
         }
+
         let Some(decision) = store.take(namespace, &self.stored_rates(policy, request)).await else { return Ok(()) };
         self.record(request, &decision, clock::now_ns());
         if decision.is_admitted { Ok(()) } else { Err(self.rate_exceeded()) }
@@ -253,6 +273,7 @@ impl Limits {
             Client::Address(address) => address.to_string(),
             Client::All => "all".to_owned(),
         };
+
         let stored = |&Rate { interval_ns, tolerance_ns, .. }| {
             let name = format!("{policy}\n{route}\n{client}\n{interval_ns}\n{tolerance_ns}");
             StoredRate { counter: Digest::of(name.as_bytes()).0[..16].to_vec(), interval_ns, tolerance_ns }
@@ -266,6 +287,7 @@ impl Limits {
         let mut shard = self.counters.shard((self.id, client));
         for (rate, debt_ns) in self.rates.iter().zip(&decision.debts_ns) {
             let Some(due) = shard.due.get_mut(&(rate.id, client)) else { continue };
+            // `take` has counted the request here, even if the store has denied it since.
             let refund_ns = if decision.is_admitted { 0 } else { rate.interval_ns };
             *due = due.saturating_sub(refund_ns).max(now_ns.saturating_add(*debt_ns));
         }

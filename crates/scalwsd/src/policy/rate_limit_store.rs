@@ -101,6 +101,7 @@ impl RateLimitStore {
             anyhow!("{error}; check the address, the scheme (rediss:// is TLS), the CA file and the password")
         })?;
         SCRIPT.load_async(&mut connection).await?;
+
         loop {
             // A real call, so that a server that has become a read-only replica fails it.
             let mut check = SCRIPT.key(format!("scalws:{}", settings.fleet));
@@ -128,10 +129,12 @@ impl RateLimitStore {
         if !share.grow_to(1) {
             return None;
         }
+
         let mut call = SCRIPT.key(format!("scalws:{}:{namespace}", settings.fleet));
         for rate in rates {
             call.arg(&rate.counter[..]).arg(rate.interval_ns / 1_000).arg(rate.tolerance_ns / 1_000);
         }
+
         // The task outlives the timeout, so that the quota covers every call that the store has yet to process.
         let reply = tokio::spawn(async move {
             let _share = share;
@@ -140,6 +143,7 @@ impl RateLimitStore {
         let reply = tokio::time::timeout(settings.timeout, reply).await.ok()?.ok()?;
         let reply =
             reply.inspect_err(|error| tracing::debug!(%error, "failed to count in the rate limit store")).ok()?;
+
         let (is_admitted, debts_us) = reply.split_first()?;
         let debts_ns = debts_us.iter().map(|debt| debt.saturating_mul(1_000)).collect();
         Some(Decision { is_admitted: *is_admitted == 1, debts_ns })
@@ -153,8 +157,10 @@ impl StoreSettings {
         if let Some(file) = &self.password_file {
             login = login.set_password(read(file)?.trim_end_matches(['\r', '\n']));
         }
+
         let server = self.server.clone().set_redis_settings(login);
         let server = server.set_tcp_settings(TcpSettings::default().set_nodelay(true));
+
         let Some(file) = &self.ca_file else { return Ok(Client::open(server)?) };
         anyhow::ensure!(matches!(server.addr(), ConnectionAddr::TcpTls { .. }), "a CA file needs a rediss:// URL");
         let certificates = TlsCertificates { client_tls: None, root_cert: Some(read(file)?.into()) };

@@ -56,7 +56,7 @@ impl Endpoint {
         self.pool.as_deref().ok_or_else(|| FetchError::Unavailable("the server's pool is not live".into()))
     }
 
-    /// Sends a request, and returns the status and at most 64 KiB of body, which counts for `charge` until it is dropped.
+    /// Sends a request, and returns the status and at most 64 KiB of body. The body counts for `charge`.
     ///
     /// Redirects are not followed, because they would bypass the restrictions on the server's address.
     pub(super) async fn send(
@@ -65,6 +65,7 @@ impl Endpoint {
         charge: &Charge,
     ) -> Result<(StatusCode, Bytes), FetchError> {
         let pool = self.live_pool()?;
+
         let invalid_url = || FetchError::Invalid("the URL is invalid".to_owned());
         *request.uri_mut() = self.target.parse().map_err(|_| invalid_url())?;
         let headers = request.headers_mut();
@@ -77,6 +78,7 @@ impl Endpoint {
         if matches!(status, StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT) {
             return Err(FetchError::Unavailable(format!("the server returned {status}")));
         }
+
         let (body, _) = response.into_body().read_to_end(JWKS_BYTES_MAX, charge).await.map_err(FetchError::Invalid)?;
         Ok((status, body))
     }
@@ -145,13 +147,17 @@ enum Refresh {
 impl<D> Cache<D> {
     fn usable(&self, now: u64) -> Option<Arc<D>> {
         let (document, fetched) = self.document.as_ref()?;
-        (now.saturating_sub(*fetched) < EXPIRY_AGE_MS).then(|| Arc::clone(document))
+        if now.saturating_sub(*fetched) >= EXPIRY_AGE_MS {
+            return None;
+        }
+        Some(Arc::clone(document))
     }
 
     fn refresh(&self, now: u64) -> Refresh {
         match self.document.as_ref().map_or(u64::MAX, |(_, fetched)| now.saturating_sub(*fetched)) {
             ..REFRESH_AGE_MS => Refresh::No,
             REFRESH_AGE_MS..STALE_AGE_MS => Refresh::InBackground,
+            // While the server is failing, a wait would only delay requests.
             STALE_AGE_MS..EXPIRY_AGE_MS if self.error.is_some() => Refresh::InBackground,
             _ => Refresh::Wait,
         }
@@ -187,7 +193,9 @@ impl<F: Format> Remote<F> {
         };
         match refresh {
             Refresh::No => {}
-            Refresh::InBackground => drop(self.start_fetch()),
+            Refresh::InBackground => {
+                self.start_fetch();
+            }
             Refresh::Wait => return self.refetched().await,
         }
         document
@@ -208,9 +216,12 @@ impl<F: Format> Remote<F> {
     fn start_fetch(&self) -> watch::Receiver<()> {
         let mut cache = self.cache.lock();
         let now = clock::now_ms();
-        if let Some((_, done)) = cache.fetch.as_ref().filter(|(began, _)| now < began + FETCH_INTERVAL_MS) {
+        if let Some((began, done)) = &cache.fetch
+            && now < began + FETCH_INTERVAL_MS
+        {
             return done.clone();
         }
+
         let (running, done) = watch::channel(());
         cache.fetch = Some((now, done.clone()));
         drop(cache);

@@ -22,21 +22,30 @@ pub(crate) fn negotiate(settings: &Compression, request: &Parts) -> Option<Conte
     if request.method == Method::HEAD || request.version < Version::HTTP_11 {
         return None;
     }
-    let weight = |name: &str| {
-        let mut codings =
-            elements(&request.headers, ACCEPT_ENCODING).map(|one| one.split_once(';').unwrap_or((one, "")));
-        let (_, parameter) = codings.find(|(coding, _)| coding.trim_end().eq_ignore_ascii_case(name))?;
-        let weight = parameter.split_once('=').map_or(Ok(1.0), |(_, weight)| weight.trim().parse::<f32>());
-        Some(weight.unwrap_or(0.0))
-    };
-    let mut best = (None, 0.0);
+
+    // Among equal weights, the first coding of the settings wins. A weight of 0 means "not acceptable".
+    let headers = &request.headers;
+    let mut best = None;
+    let mut best_weight = 0.0;
     for &encoding in &settings.encodings {
-        let weight = weight(name(encoding)).or_else(|| weight("*")).unwrap_or(0.0);
-        if weight > best.1 {
-            best = (Some(encoding), weight);
+        let weight = weight_of(name(encoding), headers).or_else(|| weight_of("*", headers)).unwrap_or(0.0);
+        if weight > best_weight {
+            best = Some(encoding);
+            best_weight = weight;
         }
     }
-    if weight("identity").is_none_or(|identity| identity <= best.1) { best.0 } else { None }
+
+    // The client may prefer an uncompressed response.
+    if weight_of("identity", headers).is_none_or(|identity| identity <= best_weight) { best } else { None }
+}
+
+/// Returns the weight of a coding, or `None` if `Accept-Encoding` does not list it. An invalid weight is 0.
+fn weight_of(name: &str, headers: &HeaderMap) -> Option<f32> {
+    let mut codings = elements(headers, ACCEPT_ENCODING).map(|one| one.split_once(';').unwrap_or((one, "")));
+    let (_, parameter) = codings.find(|(coding, _)| coding.trim_end().eq_ignore_ascii_case(name))?;
+
+    let Some((_, weight)) = parameter.split_once('=') else { return Some(1.0) };
+    Some(weight.trim().parse().unwrap_or(0.0))
 }
 
 /// Compresses an eligible response if the client accepts an `encoding` and the budget has room for the encoder.
@@ -49,21 +58,26 @@ pub(crate) fn apply(
     if !is_eligible(settings, &response) {
         return response;
     }
+
+    // Caches need this even if this response stays uncompressed.
     if !elements(response.headers(), VARY).any(|name| name == "*" || name.eq_ignore_ascii_case("accept-encoding")) {
         response.headers_mut().append(VARY, HeaderValue::from_static("Accept-Encoding"));
     }
+
     if response.body().is_end_stream() {
         return response;
     }
     let Some(encoding) = encoding else { return response };
     let Some(permit) = charge.reserve_encoder(Encoder::memory(encoding)) else { return response };
     let Ok(encoder) = Encoder::new(encoding) else { return response };
+
     let headers = response.headers_mut();
     headers.insert(CONTENT_ENCODING, HeaderValue::from_static(name(encoding)));
     headers.remove(CONTENT_LENGTH);
     headers.remove(ACCEPT_RANGES);
     // A strong validator identifies the exact bytes (RFC 9110 section 8.8.1).
-    if let Some(strong) = headers.get_mut(ETAG).filter(|tag| !tag.as_bytes().starts_with(b"W/"))
+    if let Some(strong) = headers.get_mut(ETAG)
+        && !strong.as_bytes().starts_with(b"W/")
         && let Ok(weak) = HeaderValue::from_bytes(&[b"W/", strong.as_bytes()].concat())
     {
         *strong = weak;
@@ -77,11 +91,13 @@ fn is_eligible(settings: &Compression, response: &Response<ResponseBody>) -> boo
     let Some(media_type) = text(CONTENT_TYPE).and_then(|value| value.split(';').next()) else { return false };
     let media_type = media_type.trim().to_ascii_lowercase();
     let length = text(CONTENT_LENGTH).and_then(|length| length.parse().ok()).or(response.body().size_hint().exact());
+
     let is_wanted = |wanted: &str| wanted == "*" || wanted == media_type;
     let has_wanted_type = match &settings.types[..] {
         [] => COMPRESSIBLE_TYPES.into_iter().any(is_wanted),
         types => types.iter().any(|wanted| is_wanted(wanted)),
     };
+
     !settings.encodings.is_empty()
         && !matches!(response.status().as_u16(), 100..=199 | 204..=206 | 304)
         && media_type != "text/event-stream"

@@ -18,7 +18,7 @@ use super::span::Span;
 use crate::budget::Reservation;
 use crate::peer::Peer;
 use crate::policy::Slot;
-use crate::protocol::body::Progress;
+use crate::protocol::body::{BodyEnd, Progress};
 use crate::protocol::validate::Authority;
 use crate::upstream::AttemptObserver;
 
@@ -101,10 +101,14 @@ impl RequestRecord {
         format: AccessLogFormat,
     ) -> Box<RequestRecord> {
         telemetry.metrics.requests_active.inc();
+
+        // The head is not kept, so copy the headers that the log format needs.
         let format = if telemetry.access_log.is_on() { format } else { AccessLogFormat::Off };
         let agent = if format == AccessLogFormat::Off { None } else { head.headers.get(USER_AGENT).cloned() };
         let logged = if format == AccessLogFormat::Json { telemetry.access_log.headers() } else { &[] };
         let headers = logged.iter().map(|name| head.headers.get(name).cloned()).collect();
+        let nginx_fields = if format == AccessLogFormat::IngressNginx { Some(NginxFields::of(head)) } else { None };
+
         Box::new(RequestRecord {
             peer,
             started: Instant::now(),
@@ -115,7 +119,7 @@ impl RequestRecord {
             headers,
             client,
             format,
-            nginx_fields: (format == AccessLogFormat::IngressNginx).then(|| NginxFields::of(head)),
+            nginx_fields,
             span: None,
             authority: None,
             sampled_host: None,
@@ -144,7 +148,9 @@ impl RequestRecord {
         if recording.unlogged {
             self.skip_access_log();
         }
-        if let Some((wanted, tracer)) = recording.span.as_ref().zip(self.telemetry.tracer.as_ref()) {
+        if let Some(wanted) = &recording.span
+            && let Some(tracer) = &self.telemetry.tracer
+        {
             self.span = Span::begin(wanted, tracer, headers).map(Box::new);
             // These are not set yet if the access log is disabled.
             self.fragment = Some(fragment.clone());
@@ -197,9 +203,9 @@ impl RequestRecord {
     }
 
     /// Records the response body size and whether it was sent completely.
-    pub fn set_sent(&mut self, bytes: u64, complete: bool) {
+    pub fn set_sent(&mut self, bytes: u64, end: BodyEnd) {
         self.bytes = bytes;
-        self.complete = complete;
+        self.complete = end == BodyEnd::Complete;
     }
 
     /// Emits the access log line and the span.
@@ -213,10 +219,11 @@ impl RequestRecord {
             Some(path) if self.version == Version::HTTP_2 || self.target.scheme().is_none() => Cow::from(path.as_str()),
             _ => self.target.to_string().into(),
         };
+
         let line = Line {
             time: Time(SystemTime::now() - sample.duration),
             client: Some(if direct { peer } else { Client { address: self.client, port: None } }),
-            peer: (!direct).then_some(peer),
+            peer: if direct { None } else { Some(peer) },
             port: self.peer.listener.port,
             protocol: match self.version {
                 Version::HTTP_2 => "HTTP/2.0",
@@ -245,8 +252,11 @@ impl RequestRecord {
             referer: truncate(&referer),
             head_bytes: self.nginx_fields.as_ref().map_or(0, |more| more.head_bytes),
         };
+
         self.telemetry.access_log.log(&line, self.format);
-        if let Some((span, tracer)) = self.span.as_ref().zip(self.telemetry.tracer.as_ref()) {
+        if let Some(span) = &self.span
+            && let Some(tracer) = &self.telemetry.tracer
+        {
             span.end(&line, sample.duration, tracer);
         }
     }
@@ -267,6 +277,7 @@ impl Drop for RequestRecord {
         if let Some(reason) = self.reason {
             metrics.count_local_response(reason);
         }
+
         let sample = Sample {
             status: self.status.map_or(CLIENT_CLOSED_REQUEST, |status| status.as_u16()),
             duration,
@@ -278,6 +289,7 @@ impl Drop for RequestRecord {
         if let Some(series) = &self.series {
             metrics.routes.record(series, &sample);
         }
+
         if let Some(host) = &self.sampled_host {
             let namespace = self.series.as_deref().map_or("", Series::namespace);
             // A redirect to a login page is a denial too.
@@ -285,6 +297,7 @@ impl Drop for RequestRecord {
             let status = if is_login { StatusCode::UNAUTHORIZED.as_u16() } else { sample.status };
             self.telemetry.traffic.record(host, namespace, self.client, status);
         }
+
         if self.format != AccessLogFormat::Off || self.span.is_some() {
             self.write(&sample);
         }

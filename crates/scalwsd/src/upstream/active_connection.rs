@@ -12,7 +12,7 @@ use super::proxy_protocol::ProxyHeader;
 use super::sender::{ConnectionKey, Sender, handshake};
 use super::sharing::Sharing;
 use crate::budget::{Charge, Cost, MeteredStream, Part};
-use crate::protocol::body::BodyObserver;
+use crate::protocol::body::{BodyEnd, BodyObserver};
 use crate::protocol::http1::Connection;
 
 /// The default and minimum size limit for a response head.
@@ -48,8 +48,8 @@ impl ActiveConnection {
 }
 
 impl BodyObserver for ActiveConnection {
-    fn on_end(self: Box<Self>, _: u64, complete: bool) {
-        if complete {
+    fn on_end(self: Box<Self>, _: u64, end: BodyEnd) {
+        if end == BodyEnd::Complete {
             self.release();
         }
     }

@@ -124,7 +124,7 @@ impl Selection<'_> {
                 let index = turn.fetch_add(1, Ordering::Relaxed) % members.len();
                 let member = members.get(index)?;
                 let availability = self.admit(member);
-                (availability != Availability::Ejected).then_some((index, member, availability))
+                if availability == Availability::Ejected { None } else { Some((index, member, availability)) }
             })
         };
 

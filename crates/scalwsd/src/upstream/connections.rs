@@ -73,7 +73,14 @@ impl Connections {
         let now_ms = clock::now_ms();
         let mut all = self.idle.lock();
         let (_, idle) = all.iter_mut().find(|(theirs, _)| *theirs == key)?;
-        std::iter::from_fn(|| idle.pop()).find(|idle| idle.is_usable(now_ms, limits)).map(|idle| idle.sender)
+
+        // The unusable connections that come first are dropped, which closes them.
+        while let Some(newest) = idle.pop() {
+            if newest.is_usable(now_ms, limits) {
+                return Some(newest.sender);
+            }
+        }
+        None
     }
 
     pub(super) fn put(&self, key: ConnectionKey, sender: Sender) {
@@ -118,8 +125,11 @@ impl Connections {
         let now_ms = clock::now_ms();
         self.idle.lock().retain_mut(|(_, idle)| {
             idle.retain(|idle| idle.is_usable(now_ms, ReuseLimits::idle_for(idle.sender.idle_ms)));
+
+            // The least recently used come first.
             let unneeded = idle.partition_point(|idle| now_ms.saturating_sub(idle.used_ms) > SURPLUS_IDLE_MS);
-            idle.drain(..unneeded.min(idle.len().saturating_sub(IDLE_KEPT)));
+            let surplus = idle.len().saturating_sub(IDLE_KEPT);
+            idle.drain(..unneeded.min(surplus));
             !idle.is_empty()
         });
     }

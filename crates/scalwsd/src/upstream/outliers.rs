@@ -76,6 +76,7 @@ impl<'a> PendingAttempt<'a> {
     pub(super) fn responded<B>(mut self, response: &Response<B>, eject_after_errors: u8) {
         const GRPC_STATUS: http::HeaderName = http::HeaderName::from_static("grpc-status");
         self.failure = None;
+
         // A gRPC call that fails immediately has status 200 and no trailers.
         let is_grpc_error = response.headers().get(GRPC_STATUS).is_some_and(|status| status != "0");
         let status = response.status();
@@ -89,6 +90,7 @@ impl<'a> PendingAttempt<'a> {
             let member = self.member.address;
             tracing::info!(namespace, %member, repeats = true, "ejected endpoint responded; readmitting it");
         }
+
         if status.is_server_error() && eject_after_errors > 0 {
             self.pool.check_server_errors(&self.member, eject_after_errors);
         }
@@ -103,7 +105,7 @@ impl<'a> PendingAttempt<'a> {
     pub(super) fn connect_failed(self, error: &ConnectError) {
         let failure = if matches!(error, ConnectError::TimedOut { .. }) { Failure::Timeout } else { Failure::Reset };
         let is_connected = !self.member.is_backing_off(clock::now_ms());
-        self.failed(is_connected.then_some(failure));
+        self.failed(if is_connected { Some(failure) } else { None });
     }
 }
 
@@ -116,6 +118,7 @@ impl Drop for PendingAttempt<'_> {
             // The member may be waiting for the client.
             Some((Stage::Receiving | Stage::TooLarge | Stage::Broken, _)) => return,
         };
+
         let attempt = FailedAttempt { failure, responses: self.responses, began_ms, ended_ms: clock::now_ms() };
         self.pool.record_failure(&self.member, attempt);
     }
@@ -138,15 +141,18 @@ impl Pool {
         if attempt.ended_ms < *next_comparison_ms {
             return;
         }
+
         let members = self.targets.load();
         if !may_eject(&members, member, is_healthy) {
             *next_comparison_ms = attempt.ended_ms + (members.len() / MEMBERS_PER_MS) as u64;
             return;
         }
+
         // The random part keeps a client from timing its request to be the probe.
         let first_probe_ms = attempt.ended_ms + FIRST_EJECTION_MS + rand::random_range(0..FIRST_EJECTION_MS);
         let is_ejected = member.health().eject(first_probe_ms, || EjectedCount::new(&self.outliers.ejected));
         drop(next_comparison_ms);
+
         if is_ejected {
             self.outliers.ejections_for(attempt.failure).inc();
             let namespace = &*self.account.namespace;

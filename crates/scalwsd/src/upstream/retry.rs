@@ -170,7 +170,7 @@ impl Attempts<'_> {
         }
 
         let began_ms = clock::now_ms();
-        let until_ms = (self.retry.within_ms > 0).then(|| began_ms + self.retry.within_ms);
+        let until_ms = if self.retry.within_ms == 0 { None } else { Some(began_ms + self.retry.within_ms) };
         let is_idempotent = request.method().is_idempotent();
         let mut tried = Vec::new();
         let mut left = self.retries;
@@ -381,7 +381,8 @@ impl Attempts<'_> {
             Ok(Ok(response)) => pending.responded(response, self.eject_after_errors),
             Ok(Err(failure)) if failure.is_unreachable => pending.failed(Some(Failure::Timeout)),
             // A healthy member may close an idle connection as it is reused.
-            Ok(Err(_)) => pending.failed((!reused).then_some(Failure::Reset)),
+            Ok(Err(_)) if reused => pending.failed(None),
+            Ok(Err(_)) => pending.failed(Some(Failure::Reset)),
             Err(_) => pending.failed(Some(Failure::Timeout)),
         }
 

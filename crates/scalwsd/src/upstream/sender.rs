@@ -89,8 +89,12 @@ pub(super) struct SendFailure {
 }
 
 impl SendFailure {
-    fn new(error: BodyError, is_malformed: bool) -> SendFailure {
-        SendFailure { error, is_unprocessed: false, is_malformed, is_unreachable: false }
+    fn new(error: BodyError) -> SendFailure {
+        SendFailure { error, is_unprocessed: false, is_malformed: false, is_unreachable: false }
+    }
+
+    fn malformed(why: &'static str) -> SendFailure {
+        SendFailure { is_malformed: true, ..SendFailure::new(BodyError::Http(why.into())) }
     }
 }
 
@@ -101,7 +105,7 @@ fn is_unreachable(error: &io::Error) -> bool {
 
 impl From<io::Error> for SendFailure {
     fn from(error: io::Error) -> SendFailure {
-        SendFailure { is_unreachable: is_unreachable(&error), ..SendFailure::new(BodyError::http(error), false) }
+        SendFailure { is_unreachable: is_unreachable(&error), ..SendFailure::new(BodyError::http(error)) }
     }
 }
 
@@ -112,7 +116,7 @@ impl From<h2::Error> for SendFailure {
         // h2 passes a GOAWAY only to the streams above its last stream identifier.
         let is_unprocessed =
             error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM));
-        SendFailure { is_unreachable, is_unprocessed, ..SendFailure::new(BodyError::http(error), is_malformed) }
+        SendFailure { error: BodyError::http(error), is_unprocessed, is_malformed, is_unreachable }
     }
 }
 
@@ -137,6 +141,7 @@ impl Sender {
                 return Box::pin(send_http2(sender, allowance, &self.memory, &mut self.upload, request, copy)).await;
             }
         };
+
         // A failed write is no error yet: the member may have responded before it closed the connection.
         let mut is_written = true;
         let mut upload = None;
@@ -144,44 +149,36 @@ impl Sender {
             is_written = connection.write_and_flush(encoded).await.is_ok();
         } else {
             let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
-            let framing = body.size_hint().exact().map_or(Framing::Chunked, Framing::Length);
-            let mut out = encode_head(request, framing);
-            let mut connection = connection.clone();
-            let declared = encode::declared_trailers(request.headers());
-            upload = Some(Box::pin(async move {
-                let mut body = body;
-                let error = match connection.write_message(&mut out, &mut body, framing, &declared).await {
-                    Ok(()) => return Ok(true),
-                    Err(WriteError::Socket(_)) => return Ok(false),
-                    Err(WriteError::Body(error)) => error,
-                    Err(error @ WriteError::Length) => BodyError::http(error),
-                };
-                // The member must not wait for the rest.
-                connection.close();
-                Err(error)
-            }));
+            upload = Some(Box::pin(write_request(connection, request, body)));
         }
+
+        // The connection is not reused unless a response allows it.
         *keep_alive = false;
         let method = request.method();
         let mut partial_head = None;
         let head = poll_fn(|cx| {
-            if let Some(Poll::Ready(result)) = upload.as_mut().map(|upload| upload.as_mut().poll(cx)) {
+            if let Some(writing) = &mut upload
+                && let Poll::Ready(result) = writing.as_mut().poll(cx)
+            {
                 upload = None;
-                is_written = result.map_err(|error| SendFailure::new(error, false))?;
+                is_written = result.map_err(SendFailure::new)?;
             }
+
             let head = connection.poll_head(cx, head_bytes, |input, max| parse_response(input, max, method));
             if head.is_pending() && connection.has_input() {
                 partial_head.get_or_insert_with(|| charge.reserve(2 * u64::from(head_bytes)));
             }
             let head = ready!(head)?;
-            Poll::Ready(head.map_err(|why| SendFailure::new(BodyError::Http(why.into()), true)))
+            Poll::Ready(head.map_err(SendFailure::malformed))
         });
         let ResponseHead { response, framing, keep_alive: is_persistent } = head.await?;
+
         // A member that responds early may not read the rest of the body, and parse it as the next request instead.
         *keep_alive = is_persistent && is_written && upload.is_none();
         self.expires_ms = keep_alive_timeout(response.headers()).map_or(u64::MAX, expiry_ms);
-        let body = ReceivedBody::http1(connection.body(framing, false));
-        // The response has come early, and the upload continues beside its body.
+
+        let body = ReceivedBody::http1(connection.response_body(framing));
+        // If the response has come early, the upload continues beside its body.
         self.upload = upload.map(|upload| spawn(upload.map(|result| matches!(result, Ok(true)))));
         Ok(response.map(|()| body))
     }
@@ -204,7 +201,13 @@ impl Sender {
 
     /// Returns whether an idle connection has become unusable. Bytes that answer no request make it so.
     pub(super) fn is_closed(&self) -> bool {
-        !self.allows_reuse() || matches!(&self.protocol, Protocol::Http1 { connection, .. } if !connection.is_idle())
+        if !self.allows_reuse() {
+            return true;
+        }
+        match &self.protocol {
+            Protocol::Http1 { connection, .. } => !connection.is_idle(),
+            Protocol::Http2 { .. } => false,
+        }
     }
 
     pub(super) fn http1_connection(&self) -> Option<Connection> {
@@ -224,6 +227,32 @@ pub(super) fn encode_head(request: &Request<RequestBody>, framing: Framing) -> V
     out
 }
 
+/// Returns a future that writes an HTTP/1 request, and returns whether the socket took all of it. It fails if the body
+/// does. It borrows nothing, so that it can continue as a task after an early response.
+fn write_request(
+    connection: &Connection,
+    request: &Request<RequestBody>,
+    body: RequestBody,
+) -> impl Future<Output = Result<bool, BodyError>> + use<> {
+    let framing = body.size_hint().exact().map_or(Framing::Chunked, Framing::Length);
+    let mut out = encode_head(request, framing);
+    let mut connection = connection.clone();
+    let declared = encode::declared_trailers(request.headers());
+
+    async move {
+        let mut body = body;
+        let error = match connection.write_message(&mut out, &mut body, framing, &declared).await {
+            Ok(()) => return Ok(true),
+            Err(WriteError::Socket(_)) => return Ok(false),
+            Err(WriteError::Body(error)) => error,
+            Err(error @ WriteError::Length) => BodyError::http(error),
+        };
+        // The member must not wait for the rest.
+        connection.close();
+        Err(error)
+    }
+}
+
 fn spawn(upload: impl Future<Output = bool> + Send + 'static) -> AbortOnDropHandle<bool> {
     AbortOnDropHandle::new(budget::spawn(upload))
 }
@@ -237,6 +266,8 @@ async fn send_http2(
     copy: Option<RequestBody>,
 ) -> Sent {
     poll_fn(|cx| sender.poll_ready(cx)).await.map_err(|error| SendFailure { is_unprocessed: true, ..error.into() })?;
+
+    // With a copy of the body, the request must stay intact for a retry.
     let mut head = Request::new(());
     *head.method_mut() = request.method().clone();
     *head.uri_mut() = request.uri().clone();
@@ -244,21 +275,26 @@ async fn send_http2(
     *head.headers_mut() =
         if copy.is_some() { request.headers().clone() } else { std::mem::take(request.headers_mut()) };
     let body = copy.unwrap_or_else(|| std::mem::take(request.body_mut()));
+
     let is_empty = body.is_end_stream();
     allowance.add_request();
     let (response, stream) = sender.send_request(head, is_empty)?;
+
     if !is_empty {
         let allowance = Arc::clone(allowance);
         let body = body.map_frame(move |frame| {
             allowance.add_frame(frame.data_ref().map_or(0, Bytes::len));
             frame
         });
-        // The caller applies the route's timeouts.
+
         let memory = memory.clone();
+        // The caller applies the route's timeouts.
         let mut sending = Box::pin(async move { send_body(stream, body, Duration::MAX, &memory).await });
         // A short body has often arrived already, and needs no task.
-        *upload = poll_immediate(&mut sending).await.is_none().then(|| spawn(sending.map(|()| true)));
+        let is_sent = poll_immediate(&mut sending).await.is_some();
+        *upload = if is_sent { None } else { Some(spawn(sending.map(|()| true))) };
     }
+
     let (head, stream) = response.await?.into_parts();
     let body = ReceivedBody::http2(stream, &head.headers);
     Ok(Response::from_parts(head, body))
@@ -271,6 +307,7 @@ pub(super) async fn handshake(socket: impl Socket, key: ConnectionKey, charge: C
     } else {
         Protocol::Http1 { connection: Connection::new(socket), head_bytes: key.head_bytes, keep_alive: true }
     };
+
     let opened_ms = clock::now_ms();
     Ok(Sender { protocol, upload: None, opened_ms, idle_ms: 0, expires_ms: u64::MAX, timer: None, charge, memory })
 }
@@ -283,6 +320,7 @@ async fn handshake_http2(socket: impl Socket, head_bytes: u32, charge: &Charge) 
     let partial_head = Arc::default();
     let input = MemberInput { reader, detector, memory, partial_head: Arc::downgrade(&partial_head), head_bytes };
     let socket = tokio::io::join(input, writer);
+
     let (sender, connection) = h2::client::Builder::new()
         .enable_push(false)
         .initial_window_size(STREAM_WINDOW)
@@ -292,6 +330,7 @@ async fn handshake_http2(socket: impl Socket, head_bytes: u32, charge: &Charge) 
         .handshake(socket)
         .await
         .map_err(BodyError::http)?;
+
     let (open, dropped) = oneshot::channel();
     // The connection would wait forever for a member that stops reading, holding the client's body and connection.
     let abandoned = dropped.then(|_| tokio::time::sleep(FINISH_TIMEOUT));

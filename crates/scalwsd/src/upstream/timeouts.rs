@@ -41,7 +41,10 @@ impl From<&config::Timeouts> for Timeouts {
 impl Timeouts {
     /// Returns the deadline of a request that starts now.
     pub fn deadline(&self) -> Option<Instant> {
-        (self.request_ms > 0).then(|| Instant::now() + Duration::from_millis(self.request_ms))
+        if self.request_ms == 0 {
+            return None;
+        }
+        Some(Instant::now() + Duration::from_millis(self.request_ms))
     }
 
     /// Returns the deadline of an attempt that starts now, capped by that of the request.
@@ -74,25 +77,25 @@ impl Timeouts {
         progress: Option<&Progress>,
         deadline: Option<Instant>,
     ) -> Result<F::Output, Stage> {
-        let after = |from: u64, ms: u64| (ms > 0).then(|| clock::instant_of(from.saturating_add(ms)));
-        let earlier = |a: Option<Instant>, b: Option<Instant>| a.into_iter().chain(b).min();
         let began = clock::now_ms();
         let mut now = began;
         loop {
             let (stage, since) = progress.map_or((Stage::Done, began), Progress::stage);
-            let (limit, other) = match stage {
+            let (limit_ms, next_limit_ms) = match stage {
                 Stage::Sending => (self.send_ms, self.idle_ms),
                 Stage::Receiving => (self.idle_ms, self.send_ms),
                 _ => (self.idle_ms, 0),
             };
-            let end = earlier(after(since.max(began), limit), deadline);
+            let end = earlier(expiry(since.max(began), limit_ms), deadline);
             if end.is_some_and(|end| end <= clock::instant_of(now)) {
                 return Err(stage);
             }
+
             // Wake early, because the body may enter a stage with a shorter timeout.
-            let Some(until) = earlier(end, after(now, other)) else { return Ok(future.await) };
+            let Some(until) = earlier(end, expiry(now, next_limit_ms)) else { return Ok(future.await) };
             let timer = timer.get_or_insert_with(|| Box::pin(sleep_until(until)));
             timer.as_mut().reset(until);
+
             let output = poll_fn(|cx| match future.as_mut().poll(cx) {
                 Poll::Ready(output) => Poll::Ready(Some(output)),
                 Poll::Pending if clock::has_expired(timer.as_mut(), cx) => Poll::Ready(None),
@@ -101,10 +104,24 @@ impl Timeouts {
             if let Some(output) = output.await {
                 return Ok(output);
             }
+
             // Round up, because the deadline has sub-millisecond precision.
             now = clock::now_ms() + 1;
         }
     }
+}
+
+/// Returns when a timeout that starts at `from_ms` expires, or `None` if it is disabled.
+fn expiry(from_ms: u64, timeout_ms: u64) -> Option<Instant> {
+    if timeout_ms == 0 {
+        return None;
+    }
+    Some(clock::instant_of(from_ms.saturating_add(timeout_ms)))
+}
+
+/// Returns the earlier of two deadlines, where `None` means never.
+fn earlier(one: Option<Instant>, other: Option<Instant>) -> Option<Instant> {
+    one.into_iter().chain(other).min()
 }
 
 #[cfg(test)]

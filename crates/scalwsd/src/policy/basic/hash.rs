@@ -28,16 +28,18 @@ impl Hash {
         if text.len() > HASH_BYTES_MAX {
             return None;
         }
+
         if let Some(encoded) = text.strip_prefix("{SHA}").or_else(|| text.strip_prefix("{SSHA}")) {
             let bytes = STANDARD.decode(encoded).ok()?;
             let (digest, salt) = bytes.split_first_chunk()?;
             return Some(Hash::Sha1 { digest: *digest, salt: salt.into() });
         }
+
         let sha_crypt = || PasswordHashRef::new(text).ok().map(|_| Hash::ShaCrypt(text.into()));
         match text.strip_prefix('$')?.split('$').collect::<Vec<_>>()[..] {
             ["2a" | "2b" | "2y", ..] => {
                 let cost = text.parse::<bcrypt::HashParts>().ok()?.get_cost();
-                BCRYPT_COST.contains(&cost).then(|| Hash::Bcrypt(text.into()))
+                if BCRYPT_COST.contains(&cost) { Some(Hash::Bcrypt(text.into())) } else { None }
             }
             ["5" | "6", salt, _] if !salt.starts_with("rounds=") => sha_crypt(),
             ["5" | "6", rounds, _, _] => {
@@ -73,14 +75,21 @@ impl Hash {
 /// Computes md5-crypt as defined by crypt(3).
 fn md5_crypt(password: &[u8], prefix: &str, salt: &[u8]) -> [u8; 16] {
     let md5 = |parts: &[&[u8]]| -> [u8; 16] { parts.iter().fold(Md5::new(), Md5::chain_update).finalize().into() };
+
     let filler: Vec<u8> = md5(&[password, salt, password]).into_iter().cycle().take(password.len()).collect();
     let halves =
         std::iter::successors(Some(password.len()), |length| Some(length / 2)).take_while(|length| *length > 0);
     let bits: Vec<u8> = halves.map(|length| if length % 2 == 1 { 0 } else { password[0] }).collect();
-    (0..1000).fold(md5(&[password, prefix.as_bytes(), salt, &filler, &bits]), |digest, round: i32| {
-        let (first, last) = if round % 2 == 1 { (password, &digest[..]) } else { (&digest[..], password) };
-        md5(&[first, if round % 3 == 0 { &[] } else { salt }, if round % 7 == 0 { &[] } else { password }, last])
-    })
+    let mut digest = md5(&[password, prefix.as_bytes(), salt, &filler, &bits]);
+
+    for round in 0..1000 {
+        let first = if round % 2 == 1 { password } else { &digest[..] };
+        let second = if round % 3 == 0 { &[] } else { salt };
+        let third = if round % 7 == 0 { &[] } else { password };
+        let last = if round % 2 == 1 { &digest[..] } else { password };
+        digest = md5(&[first, second, third, last]);
+    }
+    digest
 }
 
 /// Encodes an md5-crypt digest: permuted bytes as 22 digits, least significant first.

@@ -43,6 +43,7 @@ impl Basic {
         let realm = basic.realm.replace('\\', "\\\\").replace('"', "\\\"");
         let challenge = HeaderValue::try_from(format!("Basic realm=\"{realm}\""))
             .map_err(|_| Fault::invalid("basic.realm: invalid header value"))?;
+
         let verifier = verifiers.of(namespace, &basic.users, keys).map_err(|why| Fault {
             code: codes::KEY_MISSING,
             message: format!("failed to load htpasswd file {}: {why}", basic.users),
@@ -86,9 +87,13 @@ impl Credentials {
     fn new(text: Vec<u8>) -> Option<Credentials> {
         let text = Zeroizing::new(text);
         let credentials = Credentials { colon: text.iter().position(|b| *b == b':')?, text };
+
         // bcrypt cannot distinguish a password from NUL-separated repetitions of it.
         let fits = |field: &[u8]| field.len() <= FIELD_MAX && !field.contains(&0);
-        (fits(credentials.name()) && fits(credentials.password())).then_some(credentials)
+        if !fits(credentials.name()) || !fits(credentials.password()) {
+            return None;
+        }
+        Some(credentials)
     }
 
     fn name(&self) -> &[u8] {

@@ -44,7 +44,8 @@ impl Users {
             let mut fields = line.split(|b| *b == b':');
             let (Some(name @ [_, ..]), Some(hash)) = (fields.next(), fields.next()) else { continue };
             names.entry(name.into()).or_insert_with(|| {
-                users.push(User { hash: Hash::read(str::from_utf8(hash).ok()?)?, login: Mutex::default() });
+                let hash = Hash::read(str::from_utf8(hash).ok()?)?;
+                users.push(User { hash, login: Mutex::default() });
                 Some(users.len() - 1)
             });
         }
@@ -55,26 +56,30 @@ impl Users {
     pub(super) fn is_cached(&self, credentials: &Credentials, now_ms: u64) -> bool {
         let presented = hmac::sign(&self.key, &credentials.text);
         let Ok(user) = self.find(credentials.name()) else { return false };
-        match &mut *user.login.lock() {
-            Some((valid, used_ms))
-                if bool::from(valid.as_ref().ct_eq(presented.as_ref())) && now_ms < *used_ms + CACHE_TTL_MS =>
-            {
-                *used_ms = now_ms;
-                true
-            }
-            _ => false,
+
+        let mut login = user.login.lock();
+        let Some((valid, used_ms)) = &mut *login else { return false };
+        let is_same = bool::from(valid.as_ref().ct_eq(presented.as_ref()));
+        if !is_same || now_ms >= *used_ms + CACHE_TTL_MS {
+            return false;
         }
+
+        *used_ms = now_ms;
+        true
     }
 
     /// Verifies and caches credentials, or returns the reason for the access log. Unknown users take equally long.
     pub(super) fn verify(&self, credentials: &Credentials, now_ms: u64) -> Result<(), &'static str> {
+        // A hash is computed before any error is returned, and `black_box` keeps the compiler from skipping it.
         let user = self.find(credentials.name());
         let hashed = user.ok().or(self.decoy(credentials.name()));
         let valid = std::hint::black_box(hashed.is_some_and(|user| user.hash.verify(credentials.password())));
+
         let user = user?;
         if !valid {
             return Err("the password is wrong");
         }
+
         *user.login.lock() = Some((hmac::sign(&self.key, &credentials.text), now_ms));
         Ok(())
     }

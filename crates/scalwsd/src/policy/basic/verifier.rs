@@ -82,12 +82,16 @@ fn shared<K: Eq + Hash, V, E>(
     if let Some(value) = all.get(&key).and_then(Weak::upgrade) {
         return Ok(value);
     }
+
     if all.len() == all.capacity() {
         all.retain(|_, value| value.strong_count() > 0);
         // Amortizes the cost of the sweep.
         all.reserve(all.len());
     }
-    make().map(Arc::new).inspect(|value| drop(all.insert(key, Arc::downgrade(value))))
+
+    let value = Arc::new(make()?);
+    all.insert(key, Arc::downgrade(&value));
+    Ok(value)
 }
 
 impl Verifier {
@@ -96,6 +100,7 @@ impl Verifier {
         if self.users.is_cached(&credentials, clock::now_ms()) {
             return Outcome::Valid;
         }
+
         let hashing = Arc::clone(self).hash_when_scheduled(credentials, client_key(client));
         Box::pin(tokio::time::timeout(WAIT_TIMEOUT, hashing)).await.ok().flatten().unwrap_or(Outcome::Busy)
     }
@@ -105,12 +110,15 @@ impl Verifier {
             shared(&mut self.client_queues.lock(), client, || Ok::<_, Infallible>(Semaphore::new(1)));
         let client = client_queue.acquire_owned().await.ok()?;
         let file = Arc::clone(&self.file_queue).acquire_owned().await.ok()?;
+
         // An identical login may have succeeded while this one was queued.
         if self.users.is_cached(&credentials, clock::now_ms()) {
             return Some(Outcome::Valid);
         }
+
         let namespace = Arc::clone(&self.namespace_queue).acquire_owned().await.ok()?;
         let thread = Arc::clone(&self.threads).acquire_owned().await.ok()?;
+
         let hashed = tokio::task::spawn_blocking(move || {
             // The task owns the permits, because hashing continues if the client disconnects.
             let _permits = (thread, namespace, file, client);

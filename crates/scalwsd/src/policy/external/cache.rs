@@ -64,17 +64,21 @@ impl Cache {
             hasher.update(&bytes.len().to_le_bytes());
             hasher.update(bytes);
         };
+
         let origin = info.text(&Template::own_origin());
         let target = subrequest.uri().to_string();
         for text in [&origin, info.method, &target].into_iter().chain(pieces.iter().map(String::as_str)) {
             add(text.as_bytes());
         }
+
         // The service may get other values than the client sent: the policy replaces some, and `Connection` removes some.
         for headers in [info.headers, subrequest.headers()] {
             for name in &self.headers {
                 let values = headers.get_all(name);
                 add(&values.iter().count().to_le_bytes());
-                values.iter().for_each(|value| add(value.as_bytes()));
+                for value in values {
+                    add(value.as_bytes());
+                }
             }
         }
         Some(Lookup { cache: self, key: hasher.finish().as_ref().try_into().ok()?, client: info.client })

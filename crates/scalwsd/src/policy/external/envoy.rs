@@ -29,12 +29,14 @@ impl CheckRequest<'_> {
     pub(super) fn encode(&self) -> Vec<u8> {
         let CheckRequest { info, source, host, id, body, size } = *self;
         let scheme = if info.https { "https" } else { "http" };
+
         let pseudo = [(":authority", host), (":method", info.method), (":path", info.target), (":scheme", scheme)];
         let mut headers: BTreeMap<_, _> = pseudo.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         for name in info.headers.keys() {
             let values = info.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
             headers.insert(name.to_string(), values.collect::<Vec<_>>().join(","));
         }
+
         // A backend may read each line on its own, so a firewall needs them unjoined too.
         let lines = info.headers.iter().map(|(name, value)| wire::HeaderValue {
             key: name.as_str().into(),
@@ -60,6 +62,7 @@ impl CheckRequest<'_> {
             raw_body: body.to_vec(),
             header_map: Some(wire::HeaderMap { headers: lines.collect() }),
         };
+
         let principal = source.certificate.and_then(|certificate| certificate.principal.clone()).unwrap_or_default();
         let attributes = wire::AttributeContext {
             source: Some(wire::Peer { principal, ..peer(source.client_socket()) }),
@@ -106,10 +109,12 @@ impl CheckResponse {
         if let Some(error) = error_response {
             return CheckResponse::denied(error, StatusCode::INTERNAL_SERVER_ERROR);
         }
+
         let is_ok = status.map_or(ok_response.is_some(), |status| status.code == 0);
         if !is_ok || denied_response.is_some() {
             return CheckResponse::denied(denied_response.unwrap_or_default(), StatusCode::FORBIDDEN);
         }
+
         let ok = ok_response.unwrap_or_default();
         let headers_to_remove: Vec<_> =
             ok.headers_to_remove.iter().filter_map(|name| HeaderName::from_bytes(name).ok()).collect();

@@ -13,7 +13,9 @@ use router::{EarlyResponse, Reason, RequestInfo};
 use tokio::time::Instant;
 
 use super::envoy::{self, CheckRequest, CheckResponse, Header, HeaderAction};
-use super::{AuthOutput, External, Service, failed, forwarded_headers, sanitized_headers, subrequest_path};
+use super::{
+    AuthOutput, ClientHeader, External, Service, failed, forwarded_headers, sanitized_headers, subrequest_path,
+};
 use crate::policy::{Denial, PolicyInput};
 use crate::protocol::body::{Account, BodyStart, Oversize, UnreadBody};
 use crate::protocol::headers::{HeaderEdits, for_client, has_grpc_type};
@@ -59,7 +61,7 @@ impl External {
         let mut headers = headers_for_service(settings, &sanitized);
         let mut edits = self.header_edits(&RequestInfo { headers: &sanitized, ..input.info })?;
         let is_partial = HeaderValue::from_static(if is_complete { "false" } else { "true" });
-        edits.set(PARTIAL_BODY, (settings.body_bytes > 0).then_some(is_partial));
+        edits.set(PARTIAL_BODY, if settings.body_bytes > 0 { Some(is_partial) } else { None });
         edits.apply(&mut headers);
         input.info.budget.check()?;
 
@@ -89,7 +91,9 @@ impl External {
         auth_output.reserved.extend_from_slice(&self.response_headers);
         // The service has not seen the client's value.
         auth_output.edits.extend([HeaderEdits::removing(&[PARTIAL_BODY]), edits]);
-        auth_output.for_client.extend(for_client.into_iter().map(|header| (header.name, header.value, true)));
+        for Header { name, value, .. } in for_client {
+            auth_output.for_client.push(ClientHeader { name, value, always: true });
+        }
         Ok(())
     }
 
@@ -105,6 +109,7 @@ impl External {
         let target = info.target(&self.target);
         info.budget.check()?;
         subrequest_path(&target, info)?;
+
         let request = Request::builder().method(info.method).uri(&target).header(HOST, host);
         let mut request = request.header(CONTENT_LENGTH, body.len()).body(body).map_err(failed)?;
         request.headers_mut().extend(info.headers.clone());
@@ -127,6 +132,7 @@ impl External {
         if copied.len() > HEADER_CHANGES_MAX {
             return Err(failed(format_args!("the service returned more than {HEADER_CHANGES_MAX} headers to copy")));
         }
+
         let mut edits = HeaderEdits::removing(copied.keys());
         for (name, value) in &copied {
             if !value.is_empty() {
@@ -239,6 +245,7 @@ fn evaluate(response: CheckResponse, request: &HeaderMap) -> Result<Allowed, Den
             return Err(denial(status, &headers, body));
         }
     };
+
     // A service may replace a header by both removing and setting it.
     let mut edits = HeaderEdits::removing(removed.iter().filter(|name| is_changeable(name)));
     let mut added = Vec::new();
@@ -251,6 +258,7 @@ fn evaluate(response: CheckResponse, request: &HeaderMap) -> Result<Allowed, Den
         }
         added.push(name);
     }
+
     for_client.retain(|header| is_changeable(&header.name));
     Ok(Allowed { edits, for_client })
 }

@@ -83,8 +83,16 @@ pub(super) struct AuthOutput {
     pub(super) edits: Vec<HeaderEdits>,
     /// The policies whose `ext_authz` services have admitted the request.
     authorized_by: Vec<Arc<PolicyName>>,
-    /// Headers for the client, and whether each is also sent with error responses.
-    pub(super) for_client: Vec<(HeaderName, HeaderValue, bool)>,
+    pub(super) for_client: Vec<ClientHeader>,
+}
+
+/// A header that a service adds to the response to the client.
+#[derive(Debug)]
+pub(super) struct ClientHeader {
+    pub(super) name: HeaderName,
+    pub(super) value: HeaderValue,
+    /// Whether it is also sent with error responses.
+    pub(super) always: bool,
 }
 
 impl AuthOutput {
@@ -117,42 +125,51 @@ impl External {
         store: &Arc<ResponseStore>,
     ) -> Result<External, Fault> {
         let name = |text: &str| headers::parse_name(text).map_err(|why| Fault::invalid(format!("external: {why}")));
-        let secret =
-            auth.secret_headers.as_ref().map(|digest| read_file("external.secretHeaders", digest, keys)).transpose()?;
-        let given = auth
-            .request_headers
-            .iter()
-            .chain(secret.iter().flatten())
-            .map(|(name, value)| (name.as_str(), value.clone()));
-        let defaults = if auth.ext_authz.is_none() { default_headers(auth).to_vec() } else { Vec::new() };
-        let request_headers = defaults.into_iter().chain(given).map(|(text, value)| Ok((name(text)?, value)));
-        let ext_authz = auth.ext_authz.as_ref().map(|settings| {
-            HeaderEdits::compile(&settings.request_headers).map(|changes| Box::new((settings.clone(), changes)))
-        });
+
+        let secret_headers = match &auth.secret_headers {
+            Some(digest) => read_file("external.secretHeaders", digest, keys)?,
+            None => Vec::new(),
+        };
+        let mut request_headers = Vec::new();
+        if auth.ext_authz.is_none() {
+            for (text, value) in default_headers(auth) {
+                request_headers.push((name(text)?, value));
+            }
+        }
+        for (text, value) in auth.request_headers.iter().chain(&secret_headers) {
+            request_headers.push((name(text)?, value.clone()));
+        }
+
+        let changeable = auth.response_headers.iter().filter(|text| changeable_header(text).is_ok());
+        let response_headers = changeable.map(|text| name(text)).collect::<Result<_, _>>()?;
+
+        let mut ext_authz = None;
+        if let Some(settings) = &auth.ext_authz {
+            let changes = HeaderEdits::compile(&settings.request_headers).map_err(Fault::invalid)?;
+            ext_authz = Some(Box::new((settings.clone(), changes)));
+        }
+
+        let service = match &auth.pool {
+            Some(pool) => Service::Pool(pools.get(&pool.to_name()).cloned()),
+            None => Service::OwnHost,
+        };
+        let method = match auth.method {
+            AuthMethod::Get => Method::GET,
+            AuthMethod::Head => Method::HEAD,
+            AuthMethod::Post => Method::POST,
+        };
         Ok(External {
             policy: Arc::new(policy.clone()),
-            service: auth
-                .pool
-                .as_ref()
-                .map_or(Service::OwnHost, |pool| Service::Pool(pools.get(&pool.to_name()).cloned())),
+            service,
             timeout: auth.timeout_ms.map_or(DEFAULT_TIMEOUT, |ms| Duration::from_millis(ms.into())),
             target: auth.target.clone(),
-            method: match auth.method {
-                AuthMethod::Get => Method::GET,
-                AuthMethod::Head => Method::HEAD,
-                AuthMethod::Post => Method::POST,
-            },
-            request_headers: request_headers.collect::<Result<_, Fault>>()?,
-            response_headers: auth
-                .response_headers
-                .iter()
-                .filter(|text| changeable_header(text).is_ok())
-                .map(|text| name(text))
-                .collect::<Result<_, _>>()?,
+            method,
+            request_headers: request_headers.into(),
+            response_headers,
             signin: auth.signin.clone(),
             always_set_cookie: auth.always_set_cookie,
             cache: auth.cache.as_ref().map(|settings| Box::new(Cache::new(policy, settings, store))),
-            ext_authz: ext_authz.transpose().map_err(Fault::invalid)?,
+            ext_authz,
         })
     }
 
@@ -189,8 +206,12 @@ impl External {
     async fn call(&self, input: &PolicyInput<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
         let (pool, request) = self.subrequest(input, auth_output)?;
         let (status, headers) = self.fetch(pool, request, &input.info).await?;
-        let cookies = headers.get_all(SET_COOKIE).iter();
-        auth_output.for_client.extend(cookies.map(|cookie| (SET_COOKIE, cookie.clone(), self.always_set_cookie)));
+
+        for cookie in headers.get_all(SET_COOKIE) {
+            let header = ClientHeader { name: SET_COOKIE, value: cookie.clone(), always: self.always_set_cookie };
+            auth_output.for_client.push(header);
+        }
+
         if !status.is_success() {
             return Err(self.denial(status, &headers, &input.info));
         }
@@ -284,7 +305,7 @@ impl External {
         let mut edits = HeaderEdits::default();
         for (name, value) in &self.request_headers {
             let value = HeaderValue::from_str(&info.text(value)).map_err(failed)?;
-            edits.set(name.clone(), (!value.is_empty()).then_some(value));
+            edits.set(name.clone(), if value.is_empty() { None } else { Some(value) });
         }
         Ok(edits)
     }
@@ -333,10 +354,14 @@ fn forwarded_headers(
     id: &mut Option<HeaderValue>,
 ) -> HeaderMap {
     HeaderEdits::removing(reserved).apply(&mut headers);
+
+    // All subrequests of a request have the same ID.
     if let Some(id) = id.take() {
         headers.insert(X_REQUEST_ID, id);
     }
-    *id = Some(headers::prepare_request(&mut headers, input.source, false));
+    let keep_te = false;
+    *id = Some(headers::prepare_request(&mut headers, input.source, keep_te));
+
     // These credentials are addressed to the proxy, which delegates their verification (RFC 9110 section 11.7.2).
     for credentials in input.info.headers.get_all(PROXY_AUTHORIZATION) {
         headers.append(PROXY_AUTHORIZATION, credentials.clone());

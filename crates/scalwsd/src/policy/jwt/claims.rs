@@ -66,17 +66,17 @@ impl Claims {
 
     /// Returns a claim as a header value, omitting what a backend would parse as another value.
     pub(in crate::policy) fn text(&self, name: &str) -> Option<String> {
-        let is_exact = |text: &&str| !text.is_empty() && config::text::header_value(text).is_ok();
+        let is_exact = |text: &str| !text.is_empty() && config::text::header_value(text).is_ok();
         let text = match self.get(name)? {
-            Value::String(text) => Some(text.as_str()).filter(is_exact)?.to_owned(),
+            Value::String(text) if is_exact(text) => text.clone(),
             scalar @ (Value::Number(_) | Value::Bool(_)) => scalar.to_string(),
             Value::Array(items) => {
                 let items: Vec<&str> = items.iter().map(Value::as_str).collect::<Option<_>>()?;
-                items.into_iter().filter(is_exact).filter(|item| !item.contains(',')).collect::<Vec<_>>().join(",")
+                items.into_iter().filter(|item| is_exact(item) && !item.contains(',')).collect::<Vec<_>>().join(",")
             }
-            Value::Null | Value::Object(_) => return None,
+            Value::String(_) | Value::Null | Value::Object(_) => return None,
         };
-        Some(text).filter(|text| !text.is_empty())
+        if text.is_empty() { None } else { Some(text) }
     }
 
     /// Returns a header for each claim that has a value, or `None` if the values together exceed `bytes_max`.

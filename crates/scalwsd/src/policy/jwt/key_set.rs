@@ -44,6 +44,7 @@ impl KeySet {
         struct Document {
             keys: Vec<Value>,
         }
+
         if bytes.len() > JWKS_BYTES_MAX {
             return Err("the key set is larger than 64 KiB");
         }
@@ -67,21 +68,22 @@ impl Key {
     fn parse(jwk: &Value) -> Option<Key> {
         let text = |name: &str| jwk.get(name)?.as_str();
         let bytes = |name: &str| URL_SAFE_NO_PAD.decode(text(name)?.trim_end_matches('=')).ok();
-        let may_verify = jwk.get("use").is_none_or(|usage| usage == "sig")
-            && jwk
-                .get("key_ops")
-                .is_none_or(|all| all.as_array().is_some_and(|all| all.iter().any(|op| op == "verify")));
+
         // Anyone can sign with a key whose private part is published.
-        if !may_verify || jwk.get("d").is_some() {
+        if !may_verify(jwk) || jwk.get("d").is_some() {
             return None;
         }
+
         // The uncompressed form of SEC 1 section 2.3.3.
         let point = || Some(DecodingKey::from_ec_der(&[vec![4], bytes("x")?, bytes("y")?].concat()));
         let (mut algorithms, key) = match (text("kty")?, text("crv")) {
             ("RSA", _) => {
                 // Some issuers add a leading zero, which the verifier rejects.
                 let number = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<_>>());
-                let modulus = number("n").filter(|modulus| config::RSA_BITS.contains(&config::bit_length(modulus)))?;
+                let modulus = number("n")?;
+                if !config::RSA_BITS.contains(&config::bit_length(&modulus)) {
+                    return None;
+                }
                 let key = DecodingKey::from_rsa_raw_components(&modulus, &number("e")?);
                 (AlgorithmFamily::Rsa.algorithms().to_vec(), key)
             }
@@ -90,10 +92,23 @@ impl Key {
             ("OKP", Some("Ed25519")) => (vec![Algorithm::EdDSA], DecodingKey::from_ed_der(&bytes("x")?)),
             _ => return None,
         };
+
         if jwk.get("alg").is_some() {
             let only: Algorithm = text("alg")?.parse().ok()?;
             algorithms.retain(|algorithm| *algorithm == only);
         }
-        (!algorithms.is_empty()).then(|| Key { id: text("kid").map(str::to_owned), algorithms, key })
+        if algorithms.is_empty() {
+            return None;
+        }
+        Some(Key { id: text("kid").map(str::to_owned), algorithms, key })
     }
+}
+
+/// Returns whether `use` and `key_ops`, if present, allow verifying signatures (RFC 7517 sections 4.2 and 4.3).
+fn may_verify(jwk: &Value) -> bool {
+    if jwk.get("use").is_some_and(|usage| usage != "sig") {
+        return false;
+    }
+    let Some(operations) = jwk.get("key_ops") else { return true };
+    operations.as_array().is_some_and(|all| all.iter().any(|operation| operation == "verify"))
 }

@@ -164,7 +164,7 @@ impl Issuer {
                 KeySource::File(set)
             }
         };
-        let audiences = (!jwt.skip_audience_check).then_some(jwt.audiences.as_slice());
+        let audiences = if jwt.skip_audience_check { None } else { Some(jwt.audiences.as_slice()) };
         Ok(Issuer::new(&jwt.issuer, audiences, keys))
     }
 

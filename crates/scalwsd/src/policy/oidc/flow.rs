@@ -55,7 +55,8 @@ impl Oidc {
             return Denial::new(Reason::Oidc, StatusCode::UNAUTHORIZED, "no valid session, and not a page navigation");
         }
         if !info.https {
-            return redirect_to(&redirect::to_https(info, 443, false), "a login requires HTTPS");
+            let trim_slash = false;
+            return redirect_to(&redirect::to_https(info, 443, trim_slash), "a login requires HTTPS");
         }
         let metadata = match self.provider.metadata_if_available().await {
             Ok(metadata) => metadata,
@@ -157,11 +158,13 @@ impl Oidc {
         if claims.get("nonce").and_then(Value::as_str) != Some(&self.nonce(state)) {
             return Err(Denial::new(Reason::Oidc, StatusCode::UNAUTHORIZED, "the ID token is for another login"));
         }
+
         let has_other_audiences = claims.get("aud").and_then(Value::as_array).is_some_and(|all| all.len() > 1);
         let party = claims.get("azp");
         if (has_other_audiences || party.is_some()) && party.and_then(Value::as_str) != Some(&self.provider.client_id) {
             return Err(failed("the claim azp of the ID token is not the client ID"));
         }
+
         if !claims.get("sub").is_some_and(Value::is_string) {
             return Err(failed("the ID token has no subject"));
         }

@@ -115,7 +115,10 @@ impl Oidc {
             return None;
         }
         // If the policy now reads another claim, only a new login can supply it.
-        claims.has_selected(&self.needed_claims).then_some(claims)
+        if !claims.has_selected(&self.needed_claims) {
+            return None;
+        }
+        Some(claims)
     }
 }
 

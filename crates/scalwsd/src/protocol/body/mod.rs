@@ -12,7 +12,7 @@ pub use quotas::{Account, Buffers};
 pub use received::ReceivedBody;
 pub use request::{BodyStart, Oversize, Progress, RequestBody, Stage, UnreadBody};
 pub(super) use response::Encoder;
-pub use response::{BodyObserver, ResponseBody};
+pub use response::{BodyEnd, BodyObserver, ResponseBody};
 
 /// An error while reading a body.
 #[derive(Debug, thiserror::Error)]

@@ -183,6 +183,7 @@ impl<'a> RequestSource<'a> {
     pub(super) fn forwarded(&self, headers: &HeaderMap) -> Forwarded {
         let trust = &self.options.trust;
         let Some(header) = trust.address_header(self.peer) else { return Forwarded::default() };
+
         let mut forwarded = Forwarded { addresses: joined(headers.get_all(header)), ..Forwarded::default() };
         if self.trusts_all_headers() {
             forwarded.hosts = joined(headers.get_all(X_FORWARDED_HOST));
@@ -192,8 +193,13 @@ impl<'a> RequestSource<'a> {
     }
 
     fn forwarded_for(&self, forwarded: &Forwarded, client: &HeaderValue) -> HeaderValue {
-        let list = if self.options.append_forwarded { forwarded.addresses.as_ref() } else { None };
-        list.and_then(|list| joined([list, &address(self.peer)])).unwrap_or_else(|| client.clone())
+        if self.options.append_forwarded
+            && let Some(list) = &forwarded.addresses
+            && let Some(appended) = joined([list, &address(self.peer)])
+        {
+            return appended;
+        }
+        client.clone()
     }
 
     pub(super) fn set_headers(&self, headers: &mut HeaderMap, forwarded: Forwarded) {
@@ -201,16 +207,22 @@ impl<'a> RequestSource<'a> {
         let scheme = HeaderValue::from_static(if self.https { "https" } else { "http" });
         headers.insert(X_FORWARDED_FOR, self.forwarded_for(&forwarded, &client));
         headers.insert(X_REAL_IP, client);
+
         let host = forwarded.authority.as_ref().unwrap_or(&self.authority.written);
         // Sharing the bytes of `Host` saves an allocation.
-        let host = headers.get(HOST).filter(|sent| *sent == host).cloned().unwrap_or_else(|| text(host.clone()));
+        let host = match headers.get(HOST) {
+            Some(sent) if sent == host => sent.clone(),
+            _ => text(host.clone()),
+        };
         headers.insert(X_FORWARDED_HOST, host);
         headers.insert(X_FORWARDED_PORT, HeaderValue::from(self.port));
         headers.insert(X_FORWARDED_PROTO, scheme.clone());
         headers.insert(X_FORWARDED_SCHEME, scheme.clone());
         headers.insert(X_SCHEME, scheme);
+
         set(headers, X_ORIGINAL_FORWARDED_FOR, forwarded.addresses);
         set(headers, X_ORIGINAL_FORWARDED_HOST, forwarded.hosts);
+
         if let Some(certificate) = self.certificate {
             headers.insert(SSL_CLIENT_VERIFY, certificate.verify.clone());
             set(headers, SSL_CLIENT_SUBJECT_DN, certificate.subject.clone());
@@ -240,5 +252,6 @@ fn set(headers: &mut HeaderMap, name: HeaderName, value: Option<HeaderValue>) {
 /// Combines header values (RFC 9110 section 5.3). Returns `None` if the result is empty.
 fn joined<'v>(lines: impl IntoIterator<Item = &'v HeaderValue>) -> Option<HeaderValue> {
     let lines: Vec<&[u8]> = lines.into_iter().map(HeaderValue::as_bytes).collect();
-    HeaderValue::try_from(lines.join(&b", "[..])).ok().filter(|line| !line.is_empty())
+    let line = HeaderValue::try_from(lines.join(&b", "[..])).ok()?;
+    if line.is_empty() { None } else { Some(line) }
 }

@@ -219,6 +219,12 @@ impl Connection {
         })
     }
 
+    /// Returns the body that follows a response head, or `None` if it is empty.
+    pub(crate) fn response_body(&self, framing: Framing) -> Option<IncomingBody> {
+        let sends_continue = false;
+        self.body(framing, sends_continue)
+    }
+
     /// Must precede a response. Cancels `100 Continue`, or appends to `out` what is missing of it. Returns whether
     /// the rest of the request can still be received.
     pub(crate) fn begin_response(&self, out: &mut Vec<u8>) -> bool {

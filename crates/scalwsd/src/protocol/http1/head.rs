@@ -45,43 +45,74 @@ pub struct ResponseHead {
     pub keep_alive: bool,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MessageKind {
+    Request,
+    Response,
+}
+
+/// What the `Content-Length` fields of a head say.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum ContentLength {
+    #[default]
+    Absent,
+    Valid(u64),
+    /// A value is not a number, or differs from another.
+    Invalid,
+}
+
+/// The last coding in the `Transfer-Encoding` fields of a head.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum LastCoding {
+    #[default]
+    Absent,
+    Chunked,
+    Other,
+}
+
 /// The fields of a head, and a summary of those that control the connection.
 #[derive(Default)]
 struct Fields {
     headers: HeaderMap,
-    /// `Some(None)` if a `Content-Length` is invalid or differs from another.
-    length: Option<Option<u64>>,
-    /// Whether the last transfer coding is `chunked`, if there is any.
-    is_chunked: Option<bool>,
+    length: ContentLength,
+    coding: LastCoding,
     close: bool,
     keep_alive: bool,
     expects_continue: bool,
 }
 
 impl Fields {
-    fn collect(head: &Bytes, parsed: &[Header<'_>], is_request: bool) -> Option<Fields> {
-        let capacity = parsed.len() + if is_request { FORWARDING_HEADERS } else { 1 };
+    fn collect(head: &Bytes, parsed: &[Header<'_>], kind: MessageKind) -> Option<Fields> {
+        // Leaves room for the headers that the proxy adds.
+        let capacity = parsed.len() + if kind == MessageKind::Request { FORWARDING_HEADERS } else { 1 };
         let mut fields = Fields { headers: HeaderMap::try_with_capacity(capacity).ok()?, ..Fields::default() };
+
         for Header { name, value } in parsed {
             let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
             let value = HeaderValue::from_maybe_shared(head.slice_ref(value)).ok().or_else(|| unfold(value))?;
-            fields.note(&name, value.as_bytes(), is_request);
+            fields.note(&name, value.as_bytes(), kind);
             fields.headers.try_append(name, value).ok()?;
         }
         Some(fields)
     }
 
-    fn note(&mut self, name: &HeaderName, value: &[u8], is_request: bool) {
+    fn note(&mut self, name: &HeaderName, value: &[u8], kind: MessageKind) {
         match *name {
             CONTENT_LENGTH => {
-                // A response may repeat its length as a list (RFC 9110 section 8.6).
-                for length in tokens(value).map(|token| decimal(if is_request { value } else { token })) {
-                    let agrees = self.length.is_none_or(|earlier| earlier == length);
-                    self.length = Some(if agrees { length } else { None });
+                for token in tokens(value) {
+                    // A length that is repeated as a list (RFC 9110 section 8.6) is accepted only in a response.
+                    let digits = if kind == MessageKind::Response { token } else { value };
+                    let length = decimal(digits).map_or(ContentLength::Invalid, ContentLength::Valid);
+                    let agrees = self.length == ContentLength::Absent || self.length == length;
+                    self.length = if agrees { length } else { ContentLength::Invalid };
                 }
             }
             TRANSFER_ENCODING => {
-                self.is_chunked = tokens(value).last().map(|coding| coding.eq_ignore_ascii_case(b"chunked"));
+                self.coding = match tokens(value).last() {
+                    Some(coding) if coding.eq_ignore_ascii_case(b"chunked") => LastCoding::Chunked,
+                    Some(_) => LastCoding::Other,
+                    None => LastCoding::Absent,
+                };
             }
             CONNECTION => {
                 for token in tokens(value) {
@@ -99,27 +130,62 @@ impl Fields {
     }
 
     fn request_framing(&self, version: Version) -> Result<Framing, Rejection> {
-        match (self.length, self.is_chunked) {
-            (None, None) => Ok(Framing::Length(0)),
-            (Some(length), None) => length.map(Framing::Length).ok_or(Rejection::bad("invalid Content-Length")),
-            (Some(_), Some(_)) => Err(Rejection::bad("both Content-Length and Transfer-Encoding are present")),
-            _ if version == Version::HTTP_10 => Err(Rejection::bad("Transfer-Encoding is not valid in HTTP/1.0")),
-            (None, Some(false)) => Err(Rejection::bad("the last transfer coding is not chunked")),
-            // An unknown transfer coding gets 501 (RFC 9112 section 6.1).
-            _ if has_unsupported_coding(&self.headers) => {
-                Err(Rejection { status: StatusCode::NOT_IMPLEMENTED, why: "unsupported Transfer-Encoding" })
-            }
-            (None, Some(true)) => Ok(Framing::Chunked),
+        if self.coding == LastCoding::Absent {
+            return match self.length {
+                ContentLength::Absent => Ok(Framing::Length(0)),
+                ContentLength::Valid(length) => Ok(Framing::Length(length)),
+                ContentLength::Invalid => Err(Rejection::bad("invalid Content-Length")),
+            };
         }
+
+        if self.length != ContentLength::Absent {
+            return Err(Rejection::bad("both Content-Length and Transfer-Encoding are present"));
+        }
+        if version == Version::HTTP_10 {
+            return Err(Rejection::bad("Transfer-Encoding is not valid in HTTP/1.0"));
+        }
+        if self.coding != LastCoding::Chunked {
+            return Err(Rejection::bad("the last transfer coding is not chunked"));
+        }
+        // An unknown transfer coding gets 501 (RFC 9112 section 6.1).
+        if has_unsupported_coding(&self.headers) {
+            return Err(Rejection { status: StatusCode::NOT_IMPLEMENTED, why: "unsupported Transfer-Encoding" });
+        }
+        Ok(Framing::Chunked)
     }
 
     fn response_framing(&self, version: Version) -> Result<Framing, &'static str> {
-        match (self.length, self.is_chunked) {
-            (_, Some(_)) if version == Version::HTTP_10 => Err("Transfer-Encoding is not valid in HTTP/1.0"),
-            (_, Some(true)) => Ok(Framing::Chunked),
-            (_, Some(false)) | (None, None) => Ok(Framing::UntilClose),
-            (Some(length), None) => length.map(Framing::Length).ok_or("the response has an invalid Content-Length"),
+        if self.coding != LastCoding::Absent && version == Version::HTTP_10 {
+            return Err("Transfer-Encoding is not valid in HTTP/1.0");
         }
+
+        // `Transfer-Encoding` overrides `Content-Length` (RFC 9112 section 6.3).
+        match (self.coding, self.length) {
+            (LastCoding::Chunked, _) => Ok(Framing::Chunked),
+            (LastCoding::Other, _) | (LastCoding::Absent, ContentLength::Absent) => Ok(Framing::UntilClose),
+            (LastCoding::Absent, ContentLength::Valid(length)) => Ok(Framing::Length(length)),
+            (LastCoding::Absent, ContentLength::Invalid) => Err("the response has an invalid Content-Length"),
+        }
+    }
+
+    /// Returns whether the connection can carry another request after a response with these fields.
+    fn allows_reuse(&self, version: Version, status: StatusCode, framing: Framing) -> bool {
+        if framing == Framing::UntilClose || status == StatusCode::SWITCHING_PROTOCOLS {
+            return false;
+        }
+
+        // With two lengths, the member may not agree on where the response ends.
+        let has_coding = self.coding != LastCoding::Absent;
+        if has_coding && self.length != ContentLength::Absent {
+            return false;
+        }
+
+        // A member that announces a body for a 204 may send it later, as the start of the next response.
+        let announces_body = has_coding || !matches!(self.length, ContentLength::Absent | ContentLength::Valid(0));
+        if status == StatusCode::NO_CONTENT && announces_body {
+            return false;
+        }
+        self.is_persistent(version)
     }
 }
 
@@ -131,9 +197,16 @@ fn unfold(value: &[u8]) -> Option<HeaderValue> {
 
 /// Unlike `str::parse`, this rejects a sign. Many servers store a length as `i64`.
 fn decimal(digits: &[u8]) -> Option<u64> {
-    digits.first()?;
-    let append = |number: u64, digit: &u8| number.checked_mul(10)?.checked_add(char::from(*digit).to_digit(10)?.into());
-    digits.iter().try_fold(0, append).filter(|number| i64::try_from(*number).is_ok())
+    if digits.is_empty() {
+        return None;
+    }
+
+    let mut number: i64 = 0;
+    for digit in digits {
+        let digit = char::from(*digit).to_digit(10)?;
+        number = number.checked_mul(10)?.checked_add(digit.into())?;
+    }
+    u64::try_from(number).ok()
 }
 
 /// Returns how many fields fit in a head of `head_bytes`.
@@ -165,6 +238,7 @@ pub fn parse_request(input: &mut Bytes, head_bytes: u32) -> Result<Option<Reques
     skip_empty_lines(input);
     let allowed = &input[..input.len().min(head_bytes as usize)];
     let incomplete = if allowed.len() == head_bytes as usize { Err(TOO_LARGE) } else { Ok(None) };
+
     let Some(line_end) = memchr::memchr(b'\n', allowed) else {
         // A TLS client would otherwise wait for the header timeout.
         let is_text = allowed.first().is_none_or(|byte| byte.is_ascii_graphic() || *byte == b'\r');
@@ -173,6 +247,7 @@ pub fn parse_request(input: &mut Bytes, head_bytes: u32) -> Result<Option<Reques
     let line = &allowed[..line_end];
     let rest = &allowed[line_end + 1..];
     let (method, target, version) = request_line(line).ok_or(StatusCode::BAD_REQUEST)?;
+
     let mut on_stack = [httparse::EMPTY_HEADER; FIELDS_ON_STACK];
     let mut on_heap = Vec::new();
     let mut parsed = httparse::parse_headers(rest, &mut on_stack);
@@ -186,7 +261,8 @@ pub fn parse_request(input: &mut Bytes, head_bytes: u32) -> Result<Option<Reques
         Err(httparse::Error::TooManyHeaders) => return Err(TOO_LARGE),
         Err(_) => return Err(StatusCode::BAD_REQUEST),
     };
-    let fields = Fields::collect(input, parsed, true).ok_or(TOO_LARGE)?;
+    let fields = Fields::collect(input, parsed, MessageKind::Request).ok_or(TOO_LARGE)?;
+
     // `Uri` would drop a fragment silently (RFC 9112 section 3.2).
     let has_fragment = target.contains(&b'#');
     let framing = if has_fragment {
@@ -198,8 +274,10 @@ pub fn parse_request(input: &mut Bytes, head_bytes: u32) -> Result<Option<Reques
     if target.len() > TARGET_MAX {
         return Err(StatusCode::URI_TOO_LONG);
     }
+
     let keep_alive = fields.is_persistent(version) && framing.is_ok();
     let expects_continue = fields.expects_continue && version == Version::HTTP_11 && framing.is_ok();
+
     let mut request = Request::new(());
     *request.uri_mut() = Uri::from_maybe_shared(target).map_err(|_| StatusCode::BAD_REQUEST)?;
     *request.method_mut() = method;
@@ -249,23 +327,35 @@ fn request_line(line: &[u8]) -> Option<(Method, &[u8], Version)> {
         b" HTTP/1.0" => Version::HTTP_10,
         _ => return None,
     };
+
     let (method, target) = rest.split_at(rest.iter().position(|byte| *byte == b' ')?);
-    let target = Some(&target[1..]).filter(|target| target.iter().all(|byte| *byte > b' ' && *byte != 0x7f))?;
+    let target = &target[1..];
+    if target.iter().any(|byte| *byte == b' ' || byte.is_ascii_control()) {
+        return None;
+    }
     Some((Method::from_bytes(method).ok()?, target, version))
 }
 
 /// Percent-encodes the bytes of a target that nginx accepts and `Uri` does not. Returns `None` if it has none.
 fn escape(target: &[u8]) -> Option<Bytes> {
-    target.iter().find(|byte| matches!(byte, b'<' | b'>' | b'`' | b'"' | 0x80..))?;
+    if !target.iter().any(|byte| matches!(byte, b'<' | b'>' | b'`' | b'"' | 0x80..)) {
+        return None;
+    }
+
     let mut escaped = Vec::new();
     let mut in_query = false;
     for byte in target {
         in_query |= *byte == b'?';
-        match (byte, in_query) {
-            (b'<' | b'>' | 0x80.., _) | (b'`', false) | (b'"', true) => {
-                escaped.extend_from_slice(percent_encoding::percent_encode_byte(*byte).as_bytes());
-            }
-            _ => escaped.push(*byte),
+        let needs_escape = match byte {
+            b'<' | b'>' | 0x80.. => true,
+            b'`' => !in_query,
+            b'"' => in_query,
+            _ => false,
+        };
+        if needs_escape {
+            escaped.extend_from_slice(percent_encoding::percent_encode_byte(*byte).as_bytes());
+        } else {
+            escaped.push(*byte);
         }
     }
     Some(escaped.into())
@@ -283,15 +373,18 @@ pub fn parse_response(
 ) -> Result<Option<ResponseHead>, &'static str> {
     const TOO_LARGE: &str = "the response head is too large";
     const INVALID: &str = "the response is not valid HTTP/1";
+
     let mut parser = httparse::ParserConfig::default();
     // One malformed field does not fail the response: it is repaired (RFC 9112 section 5) or dropped.
     parser
         .allow_spaces_after_header_name_in_responses(true)
         .allow_obsolete_multiline_headers_in_responses(true)
         .ignore_invalid_headers_in_responses(true);
+
     loop {
         skip_empty_lines(input);
         let allowed = &input[..input.len().min(head_bytes as usize)];
+
         let mut on_stack = [MaybeUninit::uninit(); FIELDS_ON_STACK];
         let mut on_heap = Vec::new();
         let mut parsed = httparse::Response::new(&mut []);
@@ -306,20 +399,18 @@ pub fn parse_response(
             Ok(Status::Partial) | Err(httparse::Error::TooManyHeaders) => return Err(TOO_LARGE),
             Err(_) => return Err(INVALID),
         };
+
         let status = parsed.code.and_then(|code| StatusCode::from_u16(code).ok()).ok_or(INVALID)?;
         if status.is_informational() && status != StatusCode::SWITCHING_PROTOCOLS {
             input.advance(length);
             continue;
         }
+
         let version = if parsed.version == Some(1) { Version::HTTP_11 } else { Version::HTTP_10 };
-        let fields = Fields::collect(input, parsed.headers, false).ok_or(INVALID)?;
+        let fields = Fields::collect(input, parsed.headers, MessageKind::Response).ok_or(INVALID)?;
         let framing = if has_body(method, status) { fields.response_framing(version)? } else { Framing::Length(0) };
-        // With two lengths, the member may not agree on where the response ends.
-        let is_delimited = framing != Framing::UntilClose && (fields.length.is_none() || fields.is_chunked.is_none());
-        // A member that announces a body for a 204 may send it later, as the start of the next response.
-        let announces_body = fields.length.is_some_and(|length| length != Some(0)) || fields.is_chunked.is_some();
-        let is_complete = !(status.is_informational() || (status == StatusCode::NO_CONTENT && announces_body));
-        let keep_alive = fields.is_persistent(version) && is_delimited && is_complete;
+        let keep_alive = fields.allows_reuse(version, status, framing);
+
         let mut response = Response::new(());
         *response.status_mut() = status;
         *response.version_mut() = version;

@@ -27,10 +27,19 @@ use read_ahead::ReadAhead;
 /// The maximum bytes discarded to keep a connection reusable.
 const DISCARD_MAX: usize = 64 * 1024;
 
+/// How a response body has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BodyEnd {
+    /// It has reached its end.
+    Complete,
+    /// It has failed, timed out or been dropped before its end.
+    Aborted,
+}
+
 /// Observes the end of a response body.
 pub trait BodyObserver: Send {
-    /// Called once. `complete` is `false` if the body was aborted.
-    fn on_end(self: Box<Self>, bytes: u64, complete: bool);
+    /// Called once, with the size of the data so far.
+    fn on_end(self: Box<Self>, bytes: u64, end: BodyEnd);
 
     /// Returns the [`clock::now_ms`] time at which the request body last made progress, or 0.
     fn request_progress_ms(&self) -> u64 {
@@ -73,7 +82,7 @@ impl ResponseBody {
     /// Creates a body from fixed bytes.
     pub fn fixed(text: impl Into<Bytes>) -> ResponseBody {
         let text = text.into();
-        ResponseBody::Fixed(Some(text).filter(|t| !t.is_empty()))
+        ResponseBody::Fixed(if text.is_empty() { None } else { Some(text) })
     }
 
     /// Makes a timeout end a streamed body with these trailers instead of an error.
@@ -110,6 +119,7 @@ impl ResponseBody {
         let mut data = Vec::new();
         let mut memory = charge.reserve(0);
         let mut trailers = None;
+
         while let Some(frame) = self.frame().await {
             match frame.map_err(|error| error.to_string())?.into_data() {
                 Ok(chunk) if data.len() + chunk.len() > bytes_max => {
@@ -133,7 +143,7 @@ impl ResponseBody {
     ) -> Response<ResponseBody> {
         response.map(|incoming| {
             if incoming.is_end_stream() {
-                observer.on_end(0, true);
+                observer.on_end(0, BodyEnd::Complete);
                 return ResponseBody::Fixed(None);
             }
             ResponseBody::Upstream(Box::new(UpstreamBody {
@@ -156,6 +166,7 @@ impl UpstreamBody {
         if self.observer.is_some() && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             return self.time_out();
         }
+
         match Pin::new(&mut self.incoming).poll_frame(cx) {
             Poll::Ready(Some(Ok(frame))) => {
                 if let Some(data) = frame.data_ref() {
@@ -163,16 +174,16 @@ impl UpstreamBody {
                 }
                 self.waiting_since_ms = None;
                 if self.incoming.is_end_stream() {
-                    self.end(true);
+                    self.end(BodyEnd::Complete);
                 }
                 Poll::Ready(Some(Ok(frame)))
             }
             Poll::Ready(Some(Err(error))) => {
-                self.end(false);
+                self.end(BodyEnd::Aborted);
                 Poll::Ready(Some(Err(error)))
             }
             Poll::Ready(None) => {
-                self.end(true);
+                self.end(BodyEnd::Complete);
                 Poll::Ready(None)
             }
             Poll::Pending if self.is_timed_out(cx) => self.time_out(),
@@ -181,7 +192,7 @@ impl UpstreamBody {
     }
 
     fn time_out(&mut self) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        self.end(false);
+        self.end(BodyEnd::Aborted);
         let trailers = self.timeout_trailers.take().map(|trailers| Frame::trailers(trailers()));
         Poll::Ready(Some(trailers.ok_or(BodyError::TimedOut)))
     }
@@ -191,8 +202,10 @@ impl UpstreamBody {
         // A member may stay silent for as long as it receives a stream of messages.
         let since_ms =
             waiting_since_ms.max(self.observer.as_ref().map_or(0, |observer| observer.request_progress_ms()));
-        let idle = (self.idle_ms > 0).then(|| clock::instant_of(since_ms.saturating_add(self.idle_ms)));
+        let idle =
+            if self.idle_ms == 0 { None } else { Some(clock::instant_of(since_ms.saturating_add(self.idle_ms))) };
         let Some(end) = [idle, self.deadline].into_iter().flatten().min() else { return false };
+
         let timer = self.timer.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(end)));
         if timer.deadline() != end {
             timer.as_mut().reset(end);
@@ -200,17 +213,17 @@ impl UpstreamBody {
         clock::has_expired(timer.as_mut(), cx)
     }
 
-    fn end(&mut self, complete: bool) {
+    fn end(&mut self, end: BodyEnd) {
         if let Some(observer) = self.observer.take() {
-            observer.on_end(self.bytes, complete);
+            observer.on_end(self.bytes, end);
         }
     }
 }
 
 impl Drop for UpstreamBody {
     fn drop(&mut self) {
-        let complete = self.incoming.is_end_stream();
-        self.end(complete);
+        let end = if self.incoming.is_end_stream() { BodyEnd::Complete } else { BodyEnd::Aborted };
+        self.end(end);
     }
 }
 

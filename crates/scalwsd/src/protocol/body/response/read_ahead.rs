@@ -9,7 +9,7 @@ use hyper::body::{Body, Frame};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
-use super::{BodyObserver, ResponseBody};
+use super::{BodyEnd, BodyObserver, ResponseBody};
 use crate::budget::QuotaShare;
 use crate::protocol::body::{Account, BodyError, Polled};
 
@@ -108,7 +108,8 @@ impl Drop for ReadAhead {
     fn drop(&mut self) {
         self.reader.abort();
         if let Some(observer) = self.observer.take() {
-            observer.on_end(self.bytes, self.complete || self.left() == Some(0));
+            let is_complete = self.complete || self.left() == Some(0);
+            observer.on_end(self.bytes, if is_complete { BodyEnd::Complete } else { BodyEnd::Aborted });
         }
     }
 }
