@@ -17,7 +17,8 @@ async fn fixture() -> Fixture {
 
 fn pages(only_own: bool, when_empty: bool) -> impl Fn(&mut ForwardAction) {
     move |forward| {
-        let (statuses, headers) = (vec![401, 413, 502, 503], vec![("x-namespace".into(), "t".into())]);
+        let statuses = vec![401, 413, 502, 503];
+        let headers = vec![("x-namespace".into(), "t".into())];
         forward.options.error_pages = Some(Box::new(ErrorPages {
             pool: pool_name("pages"),
             statuses,
@@ -53,7 +54,10 @@ async fn outcome(fixture: &Fixture) -> String {
 
 #[tokio::test]
 async fn listed_statuses_get_an_error_page_without_spoofed_headers() {
-    let (mut fixture, listed, unlisted, dead) = (fixture().await, member(401).await, member(404).await, refusing());
+    let mut fixture = fixture().await;
+    let listed = member(401).await;
+    let unlisted = member(404).await;
+    let dead = refusing();
     for (members, only_own, when_empty, expected) in [
         (&[listed.as_str()][..], false, true, "401 GET /"),
         (&[&unlisted], false, true, "404"),
@@ -103,7 +107,9 @@ async fn a_failing_error_backend_preserves_the_original_status() {
 
 #[tokio::test]
 async fn a_page_has_the_original_status_if_the_route_keeps_it() {
-    let (mut fixture, denying, dead) = (fixture().await, member(401).await, refusing());
+    let mut fixture = fixture().await;
+    let denying = member(401).await;
+    let dead = refusing();
     for (member, keep_status, expected) in [(&denying, false, 200), (&denying, true, 401), (&dead, true, 502)] {
         let change = |forward: &mut ForwardAction| {
             pages(false, false)(forward);

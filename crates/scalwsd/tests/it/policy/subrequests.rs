@@ -51,7 +51,8 @@ async fn a_restricted_pool_connects_to_no_private_address_and_no_endpoint_of_ano
 
 #[tokio::test]
 async fn a_subrequest_passes_an_address_check_only_if_its_client_does() {
-    let (mut tenant, mut other) = (Guarded::new().await, Guarded::new().await);
+    let mut tenant = Guarded::new().await;
+    let mut other = Guarded::new().await;
     authenticate_at(&tenant, &other);
     let forged = "127.0.0.3";
     let headers = [("x-forwarded-for", forged), ("x-client", forged), ("cdn-loop", "")];
@@ -74,7 +75,8 @@ async fn a_subrequest_passes_an_address_check_only_if_its_client_does() {
 
 #[tokio::test]
 async fn a_shared_host_serves_clients_and_mirrors_but_no_authentication_request() {
-    let (mut tenant, mut other) = (Guarded::new().await, Guarded::new().await);
+    let mut tenant = Guarded::new().await;
+    let mut other = Guarded::new().await;
     authenticate_at(&tenant, &other);
     tenant.set_policy(external_auth(&[("cdn-loop", "")])).await;
     other.set_policy(json!({"external": {"target": [{"text": "/check"}]}})).await;
@@ -92,7 +94,8 @@ async fn a_shared_host_serves_clients_and_mirrors_but_no_authentication_request(
 
 #[tokio::test]
 async fn a_client_that_the_listener_blocks_reaches_no_route_even_through_a_subrequest() {
-    let (mut tenant, mut other) = (Guarded::new().await, Guarded::new().await);
+    let mut tenant = Guarded::new().await;
+    let mut other = Guarded::new().await;
     authenticate_at(&tenant, &other);
     tenant.set_policy(external_auth(&[])).await;
     other.routes(vec![("/", act(Action::Forward(forward_to("app"))))]).await;
@@ -112,7 +115,8 @@ async fn a_forged_mark_grants_nothing() {
 
 #[tokio::test]
 async fn a_proxy_that_trusts_the_sender_passes_on_no_forged_header_of_a_mirror_request() {
-    let (mut tenant, mut other) = (Guarded::new().await, Guarded::new().await);
+    let mut tenant = Guarded::new().await;
+    let mut other = Guarded::new().await;
     authenticate_at(&tenant, &other);
     other.listen(json!({"forwarded": {"trusted": ["127.0.0.1"]}})).await;
     other.routes(vec![("/", act(Action::Forward(forward_to("auth"))))]).await;
@@ -135,7 +139,8 @@ async fn a_proxy_that_trusts_the_sender_passes_on_no_forged_header_of_a_mirror_r
 #[tokio::test]
 async fn an_authentication_loop_between_proxies_ends_whatever_the_tenant_does_to_the_mark() {
     for value in ["", "other", "\"unclosed"] {
-        let (mut one, mut two) = (Guarded::new().await, Guarded::new().await);
+        let mut one = Guarded::new().await;
+        let mut two = Guarded::new().await;
         authenticate_at(&one, &two);
         authenticate_at(&two, &one);
         let policy = external_auth(&[("cdn-loop", value), ("cdn_loop", "")]);
@@ -157,7 +162,8 @@ async fn a_chain_of_subrequests_is_served_up_to_its_maximum_depth() {
 
 #[tokio::test]
 async fn the_error_pages_of_a_login_route_admit_nobody_and_keep_the_redirect_to_it() {
-    let (mut tenant, mut login) = (Guarded::new().await, Guarded::new().await);
+    let mut tenant = Guarded::new().await;
+    let mut login = Guarded::new().await;
     authenticate_at(&tenant, &login);
     let mut policy = external_auth(&[]);
     policy["external"]["signin"] = json!({"target": [{"text": "/login"}]});

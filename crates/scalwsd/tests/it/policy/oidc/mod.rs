@@ -147,7 +147,8 @@ async fn logged_in() -> (Provider, Site, Browser) {
 #[tokio::test]
 async fn a_login_starts_on_one_proxy_and_ends_on_another() {
     let provider = Provider::start().await;
-    let (first, second) = (Site::new(&provider).await, Site::new(&provider).await);
+    let first = Site::new(&provider).await;
+    let second = Site::new(&provider).await;
     let mut browser = Browser::new();
 
     let redirect = browser.open(&first, "/app/report?team=a%26b").await;

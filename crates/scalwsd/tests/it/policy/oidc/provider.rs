@@ -76,9 +76,11 @@ impl Provider {
             .unwrap()
             .with_no_client_auth()
             .with_single_cert(vec![pair.cert.der().clone()], pair.signing_key.serialize_der().try_into().unwrap());
-        let shared = (tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap())), Arc::clone(&state));
+        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
+        let shared_state = Arc::clone(&state);
         let (address, _) = scripted(move |_, stream| {
-            let (acceptor, state) = shared.clone();
+            let acceptor = acceptor.clone();
+            let state = Arc::clone(&shared_state);
             async move {
                 let Ok(stream) = acceptor.accept(stream).await else { return };
                 let service = service_fn(|request| respond(&state, request));
