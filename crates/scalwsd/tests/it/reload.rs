@@ -9,6 +9,7 @@ use proxy_api::admin::{ReloadRequest, codes};
 use scalwsd::telemetry::access_log::Destination;
 
 use crate::backend::Backend;
+use crate::binary::free_port;
 use crate::client::{connect, get, read_reply, until, within};
 use crate::fixture::{
     Edit, Fixture, act, forward_to, fragment, fragment_id, host, host_id, listener_on, pool, pool_id, raw,
@@ -140,8 +141,9 @@ async fn listeners_come_and_go_without_a_restart() {
 #[tokio::test]
 async fn a_taken_port_is_reported_hurts_nothing_else_and_is_opened_when_it_is_free() {
     let mut fixture = Fixture::new().await;
-    let other = TcpListener::bind(("::", 0)).unwrap();
-    let port = other.local_addr().unwrap().port();
+    // The kernel could give an ephemeral port to another test between its release and the proxy's next attempt.
+    let port = free_port();
+    let other = TcpListener::bind(("::", port)).unwrap();
     let edits = [
         listener_on(port, ListenerProtocol::Http),
         host(port, "a.example", None),
