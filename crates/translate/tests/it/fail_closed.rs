@@ -348,13 +348,16 @@ fn a_newer_namespace_neither_disables_nor_opens_the_protected_routes_of_the_owne
         if rng.one_in(20) {
             enlarge(rng, cluster.ingresses.last_mut()?);
         }
-        let proxy = cluster.proxy();
+        let with_intruders = cluster.proxy();
         kept.into_iter().find_map(|(request, before)| {
-            let after = proxy.send(*request);
+            let after = with_intruders.send(*request);
+            // A rejected Ingress serves nothing, so it does not matter which route returns its 503.
+            let stays_closed = proxy.is_closed(*request) && with_intruders.is_closed(*request);
+            let is_lost = after.route != before.route && !stays_closed;
+
             let request = Request { ca: request.ca.map(|_| "some"), ..*request };
             let example = || format!("\n{request:?}\n{before:?}\n{after:?}\n{}", cluster.describe());
-            (after.route != before.route || violation(before, &after, true).is_some())
-                .then(|| ("a route loses its requests", example()))
+            (is_lost || violation(before, &after, true).is_some()).then(|| ("a route loses its requests", example()))
         })
     });
 }

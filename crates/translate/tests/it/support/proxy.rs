@@ -21,6 +21,12 @@ pub(crate) struct Request<'a> {
     pub(crate) ca: Option<&'a str>,
 }
 
+impl Request<'_> {
+    fn listener(self) -> ListenerName {
+        ListenerName::tcp(if self.tls { 443 } else { 80 })
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Outcome {
     /// The request reaches a backend in this namespace.
@@ -90,7 +96,7 @@ impl Proxy {
     }
 
     pub(crate) fn send(&self, request: Request<'_>) -> Response {
-        let listener = ListenerName::tcp(if request.tls { 443 } else { 80 });
+        let listener = request.listener();
         let Some(table) = &self.router.find_host(listener, request.host) else {
             return Response { outcome: Outcome::Status(404), owner: None, is_delegated: false, route: None };
         };
@@ -134,6 +140,13 @@ impl Proxy {
             }
         };
         Response { outcome, owner, is_delegated, route: found.map(|(route, _)| route) }
+    }
+
+    /// Whether the route of a request returns 503 even to a client that passes access control.
+    pub(crate) fn is_closed(&self, request: Request<'_>) -> bool {
+        let Some(table) = self.router.find_host(request.listener(), request.host) else { return false };
+        let Ok(Some((_, action))) = self.find(&table, request.path) else { return false };
+        action.is_none_or(|route| act(route) == Outcome::Status(503))
     }
 
     /// Opens a connection or flow to a TCP or UDP listener, whose owner is the namespace of its route.
