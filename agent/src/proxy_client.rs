@@ -51,33 +51,63 @@ pub(crate) enum Event {
 /// Maintains the configuration connection and makes its calls until the driver exits.
 pub(crate) async fn configuration_lane(
     socket: PathBuf,
-    mut calls: mpsc::Receiver<Call>,
-    mut reconnect: watch::Receiver<u64>,
+    calls: mpsc::Receiver<Call>,
+    reconnect: watch::Receiver<u64>,
     events: mpsc::Sender<Event>,
 ) {
-    let mut backoff = ReloadBackoff::default();
+    let mut lane = ConfigurationLane { calls, reconnect, events, backoff: ReloadBackoff::default() };
     for connection in 1.. {
-        let Some((mut client, response)) = connect(&socket, &events).await else { return };
-        backoff.set_process(&response.start);
-        reconnect.mark_unchanged();
-        let mut closed = client.closed();
-        if events.send(Event::Up { connection, response }).await.is_err() {
+        let Some((mut client, response)) = connect(&socket, &lane.events).await else { return };
+        match lane.serve(connection, &mut client, response).await {
+            Stop::Disconnected => {}
+            Stop::DriverExited => return,
+        }
+        if lane.events.send(Event::Down { connection }).await.is_err() {
             return;
         }
+    }
+}
+
+/// The state of the configuration lane that outlives a connection.
+struct ConfigurationLane {
+    calls: mpsc::Receiver<Call>,
+    reconnect: watch::Receiver<u64>,
+    events: mpsc::Sender<Event>,
+    backoff: ReloadBackoff,
+}
+
+/// The reason for which no more calls are made on a connection.
+enum Stop {
+    /// The connection closed or failed, or the driver asked for a new one.
+    Disconnected,
+    DriverExited,
+}
+
+impl ConfigurationLane {
+    /// Reports a new connection to the driver, then makes calls on it.
+    async fn serve(&mut self, connection: u64, client: &mut AdminClient, response: ConfigResponse) -> Stop {
+        self.backoff.set_process(&response.start);
+        self.reconnect.mark_unchanged();
+        let mut closed = client.closed();
+        if self.events.send(Event::Up { connection, response }).await.is_err() {
+            return Stop::DriverExited;
+        }
+
         loop {
             let call = tokio::select! {
                 biased;
-                call = calls.recv() => call,
-                _ = closed.wait_for(|closed| *closed) => break,
-                _ = reconnect.changed() => break,
+                call = self.calls.recv() => call,
+                _ = closed.wait_for(|closed| *closed) => return Stop::Disconnected,
+                _ = self.reconnect.changed() => return Stop::Disconnected,
             };
-            let Some(call) = call else { return };
+            let Some(call) = call else { return Stop::DriverExited };
             if call.connection != connection {
                 // The call was for a previous connection, whose closing was already reported.
                 continue;
             }
-            let pause = if matches!(call.effect, Effect::Reload { .. }) { backoff.pause() } else { Duration::ZERO };
-            if !pause.is_zero() {
+
+            let pause = self.backoff.pause();
+            if matches!(call.effect, Effect::Reload { .. }) && !pause.is_zero() {
                 tracing::warn!(
                     ?pause,
                     repeats = true,
@@ -85,24 +115,23 @@ pub(crate) async fn configuration_lane(
                 );
                 tokio::select! {
                     () = tokio::time::sleep(pause) => {}
-                    _ = closed.wait_for(|closed| *closed) => break,
-                    _ = reconnect.changed() => break,
+                    _ = closed.wait_for(|closed| *closed) => return Stop::Disconnected,
+                    _ = self.reconnect.changed() => return Stop::Disconnected,
                 }
             }
-            let input = configuration_call(&mut client, call).await;
+
+            let input = configuration_call(client, call).await;
             let gone = is_gone(&input);
             if matches!(input, Input::Reloaded { .. }) {
-                backoff.record(gone);
+                self.backoff.record(gone);
             }
-            if events.send(Event::Response { connection, input }).await.is_err() {
-                return;
+
+            if self.events.send(Event::Response { connection, input }).await.is_err() {
+                return Stop::DriverExited;
             }
             if gone {
-                break;
+                return Stop::Disconnected;
             }
-        }
-        if events.send(Event::Down { connection }).await.is_err() {
-            return;
         }
     }
 }
@@ -135,27 +164,37 @@ impl ReloadBackoff {
     }
 }
 
+/// The result of [`accepts_batches`], which is valid for one configuration connection.
+#[derive(Clone, Copy)]
+struct BatchProbe {
+    connection: u64,
+    is_accepted: bool,
+}
+
 /// Makes member calls on a separate connection.
 pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call>, events: mpsc::Sender<Event>) {
     let mut kept: Option<(u64, AdminClient)> = None;
-    let mut batches: Option<(u64, bool)> = None;
+    let mut probe: Option<BatchProbe> = None;
     while let Some(call) = calls.recv().await {
         let connection = call.connection;
         let is_batch = matches!(call.effect, Effect::PutMemberSets(_));
-        if is_batch && batches.is_none_or(|(probed, _)| probed != connection) {
-            batches = Some((connection, accepts_batches(&socket).await));
+        if is_batch && probe.is_none_or(|probe| probe.connection != connection) {
+            probe = Some(BatchProbe { connection, is_accepted: accepts_batches(&socket).await });
         }
+        let is_unsupported = is_batch && probe.is_some_and(|probe| !probe.is_accepted);
+
         let mut client = match kept.take() {
             Some((number, client)) if number == connection && !client.is_closed() => Some(client),
             _ => AdminClient::connect(&socket).await.ok(),
         };
         let input = match &mut client {
-            Some(_) if is_batch && batches == Some((connection, false)) => {
+            Some(_) if is_unsupported => {
                 Some(Input::MemberSetsPut(Err(CallError::Refused("scalwsd does not accept batches".to_owned()))))
             }
             Some(client) => members_call(client, call).await,
             None => None,
         };
+
         let event = match input {
             Some(input) => {
                 kept = client.map(|client| (connection, client));
@@ -192,6 +231,7 @@ async fn connect(socket: &Path, events: &mpsc::Sender<Event>) -> Option<(AdminCl
             }
             _ => {}
         }
+
         tokio::select! {
             () = events.closed() => return None,
             () = tokio::time::sleep(RETRY) => {}
@@ -221,7 +261,7 @@ async fn members_call(client: &mut AdminClient, call: Call) -> Option<Input> {
     let result: Result<Option<Digest>, CallError> = match call.effect {
         Effect::PutMemberSets(sets) => {
             let result = within(CALL, client.put_member_sets(&sets)).await;
-            return (result != Err(CallError::Gone)).then_some(Input::MemberSetsPut(result));
+            return unless_gone(result).map(Input::MemberSetsPut);
         }
         Effect::PutMembers { set, members } => within(CALL, client.put_members(&set, texts(&members))).await.map(Some),
         Effect::PatchMembers { set, base, add, remove } => {
@@ -230,20 +270,34 @@ async fn members_call(client: &mut AdminClient, call: Call) -> Option<Input> {
         }
         Effect::DeleteMembers { set } => within(CALL, client.delete_members(&set)).await.map(|()| None),
         Effect::GetMembers { set } => {
-            let read = within(CALL, client.upstream(&set)).await;
-            let gone = matches!(read, Err(CallError::Gone));
+            let read = unless_gone(within(CALL, client.upstream(&set)).await)?;
             let members = read.ok().flatten().map(|set| set.members.into_iter().map(Arc::from).collect());
-            return (!gone).then_some(Input::MembersRead(members));
+            return Some(Input::MembersRead(members));
         }
-        _ => {
-            let Some(listed) = within(CALL, client.upstreams_unless(call.member_root)).await.transpose() else {
-                return Some(Input::UpstreamsMatch);
-            };
-            let listed = listed.map(|sets| sets.into_iter().map(|(name, digest)| (Arc::from(name), digest)).collect());
-            return (listed != Err(CallError::Gone)).then_some(Input::Upstreams(listed));
-        }
+        _ => return list_sets(client, call.member_root).await,
     };
-    (result != Err(CallError::Gone)).then_some(Input::MembersUpdated(result))
+    unless_gone(result).map(Input::MembersUpdated)
+}
+
+/// Lists the member sets of `scalwsd`, unless their root is `member_root`. Returns `None` if the connection failed.
+async fn list_sets(client: &mut AdminClient, member_root: Digest) -> Option<Input> {
+    match within(CALL, client.upstreams_unless(member_root)).await {
+        Ok(None) => Some(Input::UpstreamsMatch),
+        Ok(Some(sets)) => {
+            let sets = sets.into_iter().map(|(name, digest)| (Arc::from(name), digest)).collect();
+            Some(Input::Upstreams(Ok(sets)))
+        }
+        Err(CallError::Gone) => None,
+        Err(error) => Some(Input::Upstreams(Err(error))),
+    }
+}
+
+/// Returns the result of a call, or `None` if the connection failed.
+fn unless_gone<T>(result: Result<T, CallError>) -> Option<Result<T, CallError>> {
+    match result {
+        Err(CallError::Gone) => None,
+        result => Some(result),
+    }
 }
 
 async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, AdminError>>) -> Result<T, CallError> {

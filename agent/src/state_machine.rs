@@ -149,24 +149,29 @@ impl Agent {
         match input {
             Input::Connected { response_ms } => self.connect(response_ms),
             Input::Received(message) => self.jobs.push_back(Job::Session(session::Input::Received(message))),
-            Input::Disconnected => self.jobs.extend(self.stream.take().map(|_| Job::Core(core::Input::StreamEnded))),
+            Input::Disconnected => self.disconnect(),
             Input::ProxyHangs(hangs) => self.proxy.hangs = hangs,
             Input::Traffic(sample) => self.jobs.push_back(Job::Session(session::Input::Traffic(sample))),
             Input::Tick => self.jobs.push_back(Job::Timers),
             Input::Core(input) => {
-                match &input {
-                    core::Input::Up(config) => {
-                        self.proxy.connected = true;
-                        self.proxy.version = config.version.clone();
-                        self.proxy.schema = config.schema;
-                    }
-                    core::Input::Down => self.proxy.connected = false,
-                    // The remaining effects for this file, including its ACK, depend on the failed write.
-                    core::Input::VolumeFailed { file, .. } => self.core_effects.retain(|e| e.file() != Some(*file)),
-                    _ => {}
-                }
+                self.observe_core_input(&input);
                 self.jobs.push_back(Job::Core(input));
             }
+        }
+    }
+
+    /// Updates the state outside the core, before the input is queued.
+    fn observe_core_input(&mut self, input: &core::Input) {
+        match input {
+            core::Input::Up(config) => {
+                self.proxy.connected = true;
+                self.proxy.version = config.version.clone();
+                self.proxy.schema = config.schema;
+            }
+            core::Input::Down => self.proxy.connected = false,
+            // The remaining effects for this file, including its ACK, depend on the failed write.
+            core::Input::VolumeFailed { file, .. } => self.core_effects.retain(|e| e.file() != Some(*file)),
+            _ => {}
         }
     }
 
@@ -183,17 +188,11 @@ impl Agent {
             if let Some(effect) = self.session_effects.pop_front() {
                 return Some(self.session_output(effect, now_us));
             }
+
+            // A job runs only after all effects of the previous one were returned.
             match self.jobs.pop_front().or_else(|| self.proxy_health_change()) {
                 Some(Job::Core(input)) => self.core_effects = self.core.step(input).into(),
-                Some(Job::Session(mut input)) => {
-                    let Some(stream) = &mut self.stream else { continue };
-                    match &mut input {
-                        session::Input::Received(message) => stream.stopwatch.received(message, now_us),
-                        session::Input::Connected(facts) => facts.served = self.served.ages(now),
-                        _ => {}
-                    }
-                    self.session_effects = stream.session.step(now, input, &self.core).into();
-                }
+                Some(Job::Session(input)) => self.step_session(input, now_us),
                 Some(Job::Timers) => self.fire_timers(now),
                 None => {
                     self.observe_served_root(now);
@@ -206,10 +205,30 @@ impl Agent {
         }
     }
 
+    /// Passes an input to the session, or discards it if the stream has closed.
+    fn step_session(&mut self, mut input: session::Input, now_us: u64) {
+        let Some(stream) = &mut self.stream else { return };
+        let now = now_us / 1_000;
+
+        match &mut input {
+            session::Input::Received(message) => stream.stopwatch.received(message, now_us),
+            session::Input::Connected(facts) => facts.served = self.served.ages(now),
+            _ => {}
+        }
+        self.session_effects = stream.session.step(now, input, &self.core).into();
+    }
+
+    fn disconnect(&mut self) {
+        if self.stream.take().is_some() {
+            self.jobs.push_back(Job::Core(core::Input::StreamEnded));
+        }
+    }
+
     fn connect(&mut self, response_ms: u64) {
-        self.handle(Input::Disconnected);
+        self.disconnect();
         let session = AgentSession::new(limits::STAGING).with_sizes(&self.sizes).with_response_timeout(response_ms);
         self.stream = Some(Stream { session, stopwatch: Stopwatch::default(), reported_proxy_down: false });
+
         let facts = self.core.facts();
         self.jobs.push_back(Job::Session(session::Input::Connected(HelloFacts {
             boot_id: self.boot_id.clone(),
@@ -219,7 +238,7 @@ impl Agent {
             quarantined: facts.quarantined,
             scalwsd_version: self.proxy.version.clone(),
             scalwsd_state: facts.scalwsd.as_str().to_owned(),
-            // Set in `step`, which knows the time.
+            // Set in `step_session`, which knows the time.
             served: Vec::new(),
         })));
     }
@@ -249,12 +268,17 @@ impl Agent {
         let facts = self.core.facts();
         let not_loaded = facts.applied.is_some() && facts.scalwsd == ScalwsdState::Starting;
         let down = facts.scalwsd == ScalwsdState::Down || not_loaded || self.proxy.hangs;
-        let changed = std::mem::replace(&mut stream.reported_proxy_down, down) != down;
-        changed.then_some(Job::Session(session::Input::ProxyDown(down)))
+        if down == stream.reported_proxy_down {
+            return None;
+        }
+
+        stream.reported_proxy_down = down;
+        Some(Job::Session(session::Input::ProxyDown(down)))
     }
 
+    /// Converts an effect of the session to an output. One that is meant for the core is also queued as a job.
     fn session_output(&mut self, effect: session::Effect, now_us: u64) -> Output<'_> {
-        self.jobs.push_back(Job::Core(match effect {
+        let input = match effect {
             session::Effect::Apply(transfer) => core::Input::Transfer(transfer),
             session::Effect::Adopt { version, root } => core::Input::Adopt { version, root },
             session::Effect::RecordEpoch(epoch) => core::Input::Epoch(epoch),
@@ -271,7 +295,9 @@ impl Agent {
             session::Effect::LeaderUnsure => return Output::LeaderUnsure,
             session::Effect::SampleTraffic => return Output::SampleTraffic,
             session::Effect::Close(close) => return Output::Close(close),
-        }));
+        };
+
+        self.jobs.push_back(Job::Core(input));
         let Some(Job::Core(input)) = self.jobs.back() else { unreachable!("a core job was just queued") };
         Output::Queued(input)
     }

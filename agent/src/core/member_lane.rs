@@ -1,12 +1,14 @@
 //! Applies member updates in order, first to `scalwsd` and then to the journal.
 
+mod journal;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use proxy_api::admin::PutMemberSets;
 use proxy_api::members::MemberSet;
 use proxy_api::packed::{Digests, MemberSets};
-use proxy_api::{Digest, Lines, Record, RestoredMembers};
+use proxy_api::{Digest, RestoredMembers};
 use push::agent_session::MembersChange;
 use push::rejection;
 
@@ -38,6 +40,14 @@ enum Operation {
     Compacting,
 }
 
+/// What is blamed if a lost connection turns out to be a crash of `scalwsd`.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum CrashSuspect {
+    /// A reload was in progress, so a concurrent member update is not blamed.
+    Reload,
+    MemberUpdate,
+}
+
 /// The member lane. See [`super::AgentCore`].
 #[derive(Debug)]
 pub struct MemberLane {
@@ -45,11 +55,15 @@ pub struct MemberLane {
     journals: u64,
     /// Shared with a journal that is being written.
     sets: Arc<MemberSets>,
+    /// The size of the journal, in bytes.
     len: u64,
+    /// The estimated size of the journal after a compaction.
     live: u64,
+    /// The size at which a failed compaction is retried.
     compact_from: u64,
     /// Minimum journal size for compaction.
     pub(super) floor: u64,
+    /// The values of `len` and `live` to restore if the compaction in progress fails.
     lens_before: Option<(u64, u64)>,
     /// The start id of the connected `scalwsd`.
     up: Option<Arc<str>>,
@@ -96,7 +110,9 @@ impl MemberLane {
             interrupted: None,
             crashes: BTreeMap::new(),
         };
+
         if !replay.is_intact {
+            // Rewrite the journal, without waiting for the result.
             lane.compact(out);
             lane.operation = Operation::Idle;
             lane.lens_before = None;
@@ -127,28 +143,33 @@ impl MemberLane {
     }
 
     pub(super) fn up(&mut self, start: Arc<str>, out: &mut Vec<Effect>) {
+        // A new start ID means that scalwsd restarted, which counts as a crash on the interrupted update.
         if let Some((before, digest)) = self.interrupted.take()
             && before != start
         {
             *self.crashes.entry(digest).or_default() += 1;
         }
+
         self.up = Some(start);
         self.compared = false;
         self.advance(out);
     }
 
     /// Handles a connection that closed before the response arrived.
-    pub(super) fn interrupted(&mut self, loading: bool) {
+    pub(super) fn interrupted(&mut self, suspect: CrashSuspect) {
         if matches!(self.operation, Operation::Change(..) | Operation::Batch { .. } | Operation::Repair(..)) {
-            self.down(loading);
+            self.down(suspect);
         }
     }
 
-    /// A crash during a reload (`loading`) is not blamed on a concurrent member update.
-    pub(super) fn down(&mut self, loading: bool) {
+    /// Abandons the call in progress. A change from the stream is queued again.
+    pub(super) fn down(&mut self, suspect: CrashSuspect) {
         let Some(start) = self.up.take() else { return };
-        let interrupted =
-            |result: Option<MemberSet>| if loading { None } else { result.map(|set| (start, set.digest)) };
+        let interrupted = |result: Option<MemberSet>| match suspect {
+            CrashSuspect::Reload => None,
+            CrashSuspect::MemberUpdate => result.map(|set| (start, set.digest)),
+        };
+
         match std::mem::replace(&mut self.operation, Operation::Idle) {
             Operation::Change(change, result) => {
                 self.interrupted = interrupted(result);
@@ -160,10 +181,13 @@ impl MemberLane {
             Operation::Adopt(_) => self.first_contact = true,
             Operation::Idle | Operation::Listing => {}
         }
+
+        // The comparison after the reconnect finds these again.
         self.adoptions.clear();
         self.repairs.clear();
     }
 
+    /// Starts the next operation, in order of priority, unless one is in progress.
     fn advance(&mut self, out: &mut Vec<Effect>) {
         while matches!(self.operation, Operation::Idle) {
             if std::mem::take(&mut self.needs_rewrite) {
@@ -177,15 +201,14 @@ impl MemberLane {
                 out.push(Effect::ListUpstreams);
                 return;
             }
+
             if let Some(set) = self.adoptions.pop_front() {
                 self.operation = Operation::Adopt(set.clone());
                 out.push(Effect::GetMembers { set });
             } else if let Some(name) = self.repairs.pop_front() {
                 self.repair(name, out);
             } else if let Some(changes) = self.take_batch() {
-                let sets = changes.iter().map(|(change, set)| (change.set.clone(), set.members.clone())).collect();
-                out.push(Effect::PutMemberSets(PutMemberSets { sets }));
-                self.operation = Operation::Batch { changes, is_current: true };
+                self.begin_batch(changes, out);
             } else if let Some(change) = self.queue.pop_front() {
                 self.unbatched = self.unbatched.saturating_sub(1);
                 self.begin(change, out);
@@ -202,22 +225,43 @@ impl MemberLane {
         if self.unbatched > 0 || self.queue.len() < 2 {
             return None;
         }
+
         let mut room = BATCH_MEMBERS;
-        let sets = self.queue.iter().map_while(|change| {
-            let MembersChange::Full(members) = &change.change else { return None };
-            room = room.checked_sub(members.len())?;
+        let mut sets = Vec::new();
+        for change in &self.queue {
+            let MembersChange::Full(members) = &change.change else { break };
+            if members.len() > room {
+                break;
+            }
+            room -= members.len();
+
             let set = MemberSet::new(&change.set, members.clone());
-            (change.digest.fits(&set.digest) && !self.crashes.contains_key(&set.digest)).then_some(set)
-        });
-        let sets: Vec<MemberSet> = sets.collect();
-        (sets.len() > 1).then(|| self.queue.drain(..sets.len()).zip(sets).collect())
+            // A crash can be blamed on a set only if it is sent alone.
+            if !change.digest.fits(&set.digest) || self.crashes.contains_key(&set.digest) {
+                break;
+            }
+            sets.push(set);
+        }
+
+        if sets.len() < 2 {
+            return None;
+        }
+        Some(self.queue.drain(..sets.len()).zip(sets).collect())
+    }
+
+    fn begin_batch(&mut self, changes: Vec<(MemberChange, MemberSet)>, out: &mut Vec<Effect>) {
+        let sets = changes.iter().map(|(change, set)| (change.set.clone(), set.members.clone())).collect();
+        out.push(Effect::PutMemberSets(PutMemberSets { sets }));
+        self.operation = Operation::Batch { changes, is_current: true };
     }
 
     /// Retries a failed batch one set at a time, which finds the set at fault and works with an older `scalwsd`.
     fn split_batch(&mut self, changes: Vec<(MemberChange, MemberSet)>, is_current: bool) {
         self.unbatched = changes.len();
         if is_current {
-            changes.into_iter().rev().for_each(|(change, _)| self.queue.push_front(change));
+            for (change, _) in changes.into_iter().rev() {
+                self.queue.push_front(change);
+            }
         }
     }
 
@@ -226,17 +270,22 @@ impl MemberLane {
         let changes = std::mem::take(changes);
         let is_current = *is_current;
         self.operation = Operation::Idle;
-        if result.as_ref().is_ok_and(|digests| digests.iter().eq(changes.iter().map(|(_, set)| &set.digest))) {
-            let last = if is_current { changes.last().map(|(change, _)| change.seq) } else { None };
-            self.record_all(changes.into_iter().map(|(change, set)| (change.set, Some(set))), out);
-            match last {
-                Some(seq) => self.done(seq, out),
-                None => out.push(Effect::Report(Report::LocalStateChanged)),
+
+        match result {
+            Ok(digests) if digests.iter().eq(changes.iter().map(|(_, set)| &set.digest)) => {
+                let last_seq = if is_current { changes.last().map(|(change, _)| change.seq) } else { None };
+                self.record_all(changes.into_iter().map(|(change, set)| (change.set, Some(set))), out);
+                match last_seq {
+                    Some(seq) => self.done(seq, out),
+                    None => out.push(Effect::Report(Report::LocalStateChanged)),
+                }
             }
-        } else {
-            // With unexpected digests, the sets in scalwsd may have changed.
-            self.compared &= result.is_err();
-            self.split_batch(changes, is_current);
+            Ok(_) => {
+                // With unexpected digests, the sets in scalwsd may have changed.
+                self.compared = false;
+                self.split_batch(changes, is_current);
+            }
+            Err(_) => self.split_batch(changes, is_current),
         }
         self.advance(out);
     }
@@ -252,6 +301,7 @@ impl MemberLane {
         let Operation::Adopt(name) = &self.operation else { return };
         let name = name.clone();
         self.operation = Operation::Idle;
+
         match members {
             Some(members) => self.record(&name, Some(MemberSet::new(&name, members)), out),
             None => self.repairs.push_back(name),
@@ -284,6 +334,7 @@ impl MemberLane {
             self.operation = Operation::Change(change, None);
             return;
         }
+
         let current = self.sets.get(&name);
         let result = change.change.result(&name, current.as_ref()).filter(|set| change.digest.fits(&set.digest));
         let Some(set) = result else { return self.base_unknown(&change, out) };
@@ -291,13 +342,15 @@ impl MemberLane {
             let message = format!("scalwsd crashed {MAX_CRASHES} times while applying the member set");
             return self.refused(change, rejection::CRASHED, message, out);
         }
-        out.push(match (&change.change, current) {
+
+        let call = match (&change.change, current) {
             (MembersChange::Delta { add, remove, .. }, Some(current)) => {
                 let removed = remove.iter().filter_map(|at| current.members.get(usize::try_from(*at).ok()?).cloned());
                 Effect::PatchMembers { set: name, base: current.digest, add: add.clone(), remove: removed.collect() }
             }
             _ => Effect::PutMembers { set: name, members: set.members.clone() },
-        });
+        };
+        out.push(call);
         self.operation = Operation::Change(change, Some(set));
     }
 
@@ -349,6 +402,7 @@ impl MemberLane {
                 self.refused(change, rejection::READ_BACK, message, out);
             }
             (Err(CallError::Conflict(_)), Some(set)) => {
+                // scalwsd does not have the base of the patch, so send the full set.
                 out.push(Effect::PutMembers { set: change.set.clone(), members: set.members.clone() });
                 self.operation = Operation::Change(change, Some(set));
             }
@@ -382,23 +436,32 @@ impl MemberLane {
             return;
         }
         self.operation = Operation::Idle;
+
         match result {
-            Ok(mut theirs) => {
+            Ok(theirs) => {
                 self.compared = true;
-                theirs.sort_unstable();
-                let is_theirs = |name: &str| theirs.binary_search_by(|(other, _)| (**other).cmp(name)).is_ok();
-                let wrong = theirs.iter().filter(|(name, digest)| self.sets.leaf(name) != Some(*digest));
-                let mut differ: BTreeSet<Arc<str>> = wrong.map(|(name, _)| name.clone()).collect();
-                let ours = self.sets.digests().map(|(key, _)| key.name());
-                differ.extend(ours.filter(|name| !is_theirs(name)).map(Arc::from));
-                let first_contact = std::mem::take(&mut self.first_contact);
-                (self.adoptions, self.repairs) = differ.into_iter().partition(|name| first_contact && is_theirs(name));
+                self.reconcile(theirs);
             }
-            Err(CallError::Gone) => self.down(false),
+            Err(CallError::Gone) => self.down(CrashSuspect::MemberUpdate),
             // An older scalwsd lacks this endpoint. Assume that it matches the journal.
             Err(_) => self.compared = true,
         }
         self.advance(out);
+    }
+
+    /// Schedules an adoption or a repair for each set that differs between `scalwsd` and the journal.
+    fn reconcile(&mut self, mut theirs: Vec<(Arc<str>, Digest)>) {
+        theirs.sort_unstable();
+        let is_theirs = |name: &str| theirs.binary_search_by(|(other, _)| (**other).cmp(name)).is_ok();
+
+        let wrong = theirs.iter().filter(|(name, digest)| self.sets.leaf(name) != Some(*digest));
+        let mut differing: BTreeSet<Arc<str>> = wrong.map(|(name, _)| name.clone()).collect();
+        let ours = self.sets.digests().map(|(key, _)| key.name());
+        differing.extend(ours.filter(|name| !is_theirs(name)).map(Arc::from));
+
+        let first_contact = std::mem::take(&mut self.first_contact);
+        let is_newer_in_scalwsd = |name: &Arc<str>| first_contact && is_theirs(name);
+        (self.adoptions, self.repairs) = differing.into_iter().partition(is_newer_in_scalwsd);
     }
 
     /// Completes a comparison that found no difference.
@@ -417,61 +480,5 @@ impl MemberLane {
             self.compared = false;
             self.advance(out);
         }
-    }
-
-    fn record(&mut self, name: &Arc<str>, set: Option<MemberSet>, out: &mut Vec<Effect>) {
-        self.record_all([(name.clone(), set)], out);
-    }
-
-    /// Journals sets in one write. `None` drops a set.
-    fn record_all(&mut self, changes: impl IntoIterator<Item = (Arc<str>, Option<MemberSet>)>, out: &mut Vec<Effect>) {
-        let sets = Arc::make_mut(&mut self.sets);
-        let mut lines = Vec::new();
-        for (name, set) in changes {
-            let old = sets.get(&name).map(|old| compaction::set_len(&name, &old));
-            self.live = self.live.saturating_sub(old.unwrap_or_default());
-            if let Some(set) = set {
-                set.record(&name).encode_into(&mut lines);
-                self.live += compaction::set_len(&name, &set);
-                sets.insert(&name, &set);
-            } else if old.is_some() {
-                sets.remove(&name);
-                Record::Drop { name }.encode_into(&mut lines);
-            }
-        }
-        if !lines.is_empty() {
-            self.len += lines.len() as u64;
-            out.push(Effect::Append { file: File::Members, lines: lines.into() });
-        }
-    }
-
-    fn compact(&mut self, out: &mut Vec<Effect>) {
-        self.journals += 1;
-        let content = Lines::members_journal(&format!("{}-{}", self.boot_id, self.journals), Arc::clone(&self.sets));
-        self.lens_before = Some((self.len, self.live));
-        self.len = content.len() as u64;
-        self.live = self.len;
-        self.operation = Operation::Compacting;
-        out.push(Effect::Replace { file: File::Members, content });
-    }
-
-    pub(super) fn replaced(&mut self, done: bool, out: &mut Vec<Effect>) {
-        if !matches!(self.operation, Operation::Compacting) {
-            return;
-        }
-        self.operation = Operation::Idle;
-        if let Some((len, live)) = self.lens_before.take()
-            && !done
-        {
-            self.len = len;
-            self.live = live;
-            self.compact_from = len.saturating_mul(2);
-        }
-        self.advance(out);
-    }
-
-    pub(super) fn volume_failed(&mut self, message: &str, out: &mut Vec<Effect>) {
-        // scalwsd has the set but the journal does not. A restart reconciles them.
-        out.push(Effect::Fatal(format!("cannot write the members journal: {message}")));
     }
 }

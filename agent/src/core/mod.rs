@@ -19,6 +19,8 @@ use proxy_api::packed::Digests;
 use proxy_api::{Digest, Key};
 use push::agent_session::LocalState;
 
+use member_lane::CrashSuspect;
+
 pub use config_lane::ConfigLane;
 pub use member_lane::MemberLane;
 pub use types::{CallError, Effect, Facts, File, Input, MemberChange, Report, ScalwsdState, VolumeImage};
@@ -70,8 +72,9 @@ impl AgentCore {
             }
             Input::Down => {
                 self.dropped_during_reload |= self.config.is_loading();
+                let suspect = self.crash_suspect();
                 self.config.down();
-                self.members.down(self.dropped_during_reload);
+                self.members.down(suspect);
             }
             Input::Poll => self.config.poll(out),
             Input::Compare => self.members.poll(out),
@@ -86,7 +89,7 @@ impl AgentCore {
             Input::Checked { dead } => self.config.checked(&dead, out),
             // The lanes use separate connections, which can close in either order.
             Input::MembersUpdated(Err(CallError::Gone)) | Input::MemberSetsPut(Err(CallError::Gone)) => {
-                self.members.interrupted(self.dropped_during_reload || self.config.is_loading());
+                self.members.interrupted(self.crash_suspect());
             }
             Input::MembersUpdated(result) => self.members.on_response(result, out),
             Input::MemberSetsPut(result) => self.members.on_batch_response(result, out),
@@ -102,6 +105,14 @@ impl AgentCore {
             Input::VolumeFailed { file: File::Members, message } => self.members.volume_failed(&message, out),
         }
         effects
+    }
+
+    fn crash_suspect(&self) -> CrashSuspect {
+        if self.dropped_during_reload || self.config.is_loading() {
+            CrashSuspect::Reload
+        } else {
+            CrashSuspect::MemberUpdate
+        }
     }
 
     /// Returns the current state to report in Hello.

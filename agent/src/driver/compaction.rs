@@ -14,7 +14,7 @@ impl Driver {
         if !self.started {
             return self.compacted(work.run());
         }
-        let done = self.compacted.0.clone();
+        let done = self.compacted.sender.clone();
         tokio::spawn(async move {
             let work = tokio::task::spawn_blocking(move || work.run());
             // Report even a panic, because the configuration lane waits for the result.

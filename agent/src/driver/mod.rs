@@ -44,6 +44,26 @@ pub enum End {
     Restart(String),
 }
 
+/// The connection to `scalwsd` on which a call is made.
+#[derive(Clone, Copy)]
+enum Lane {
+    Configuration,
+    Members,
+}
+
+/// Returns the results of background tasks to the driver's loop.
+struct ResultChannel<T> {
+    sender: mpsc::Sender<T>,
+    receiver: mpsc::Receiver<T>,
+}
+
+impl<T> ResultChannel<T> {
+    fn new() -> ResultChannel<T> {
+        let (sender, receiver) = mpsc::channel(1);
+        ResultChannel { sender, receiver }
+    }
+}
+
 /// The transport state of a stream to a controller.
 struct Stream {
     link: Link,
@@ -80,8 +100,8 @@ pub struct Driver {
     ticket_keys: TicketKeyRelay,
     hangs: watch::Receiver<bool>,
     traffic: traffic::Sampler,
-    checked: (mpsc::Sender<Vec<proxy_api::Key>>, mpsc::Receiver<Vec<proxy_api::Key>>),
-    compacted: (mpsc::Sender<std::io::Result<Compacted>>, mpsc::Receiver<std::io::Result<Compacted>>),
+    checked: ResultChannel<Vec<proxy_api::Key>>,
+    compacted: ResultChannel<std::io::Result<Compacted>>,
     started: bool,
     end: Option<End>,
 }
@@ -102,6 +122,7 @@ impl Driver {
     pub fn start(options: &Options, status: Arc<Status>) -> std::io::Result<Driver> {
         let boot_id = format!("{:032x}", rand::random::<u128>());
         let (volume, image) = Volume::open(&options.volume)?;
+
         let (config_calls, config_queue) = mpsc::channel(8);
         let (member_calls, member_queue) = mpsc::channel(8);
         let (reconnect, reconnect_requests) = watch::channel(0);
@@ -113,6 +134,7 @@ impl Driver {
             event_sender.clone(),
         ));
         tokio::spawn(proxy_client::members_lane(options.admin.clone(), member_queue, event_sender));
+
         let mut driver = Driver {
             agent: Agent::open(image, &boot_id, 0),
             volume,
@@ -135,17 +157,19 @@ impl Driver {
             ticket_keys: TicketKeyRelay::spawn(options.admin.clone()),
             hangs: health::watch_for_hangs(options.admin.clone()),
             traffic: traffic::Sampler::spawn(options.admin.clone()),
-            checked: mpsc::channel(1),
-            compacted: mpsc::channel(1),
+            checked: ResultChannel::new(),
+            compacted: ResultChannel::new(),
             started: false,
             end: None,
         };
+
         if let Some(offset) = driver.agent.core.damaged_at_start() {
             tracing::warn!(
                 offset,
                 "journal is damaged; if scalwsd restarts, it stays unready until a controller responds"
             );
         }
+        // The first outputs repair the volume.
         driver.drain();
         driver.started = true;
         Ok(driver)
@@ -155,16 +179,18 @@ impl Driver {
     pub async fn run(mut self, mut opened: mpsc::Receiver<Opened>) -> End {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             if let Some(end) = self.end.take() {
                 return end;
             }
+
             self.send_hello();
             self.update_status();
             self.flush();
             self.freshness.set(self.agent.current_until_ms().map(|ms| self.began + Duration::from_millis(ms)));
-            let due = self.began + Duration::from_millis(self.agent.deadline_ms());
-            let due = self.opening.as_ref().map_or(due, |(_, hello)| due.min(*hello));
+
+            let due = self.deadline();
             tokio::select! {
                 biased;
                 _ = checks.tick() => {
@@ -178,8 +204,8 @@ impl Driver {
                 },
                 Ok(()) = self.hangs.changed() => self.agent.handle(Input::ProxyHangs(*self.hangs.borrow())),
                 Some(sample) = self.traffic.samples.recv() => self.agent.handle(Input::Traffic(sample)),
-                Some(dead) = self.checked.1.recv() => self.complete(core::Input::Checked { dead }),
-                Some(compacted) = self.compacted.1.recv() => self.compacted(compacted),
+                Some(dead) = self.checked.receiver.recv() => self.complete(core::Input::Checked { dead }),
+                Some(compacted) = self.compacted.receiver.recv() => self.compacted(compacted),
                 input = recv(&mut self.stream, &self.ticket_keys) => match input {
                     Some(Input::Disconnected) => self.end_stream(None),
                     Some(input) => self.agent.handle(input),
@@ -192,6 +218,15 @@ impl Driver {
                 () = tokio::time::sleep_until(due) => self.agent.handle(Input::Tick),
             }
             self.drain();
+        }
+    }
+
+    /// Returns when the state machine needs a tick, or a new stream must send its Hello, whichever is earlier.
+    fn deadline(&self) -> Instant {
+        let tick = self.began + Duration::from_millis(self.agent.deadline_ms());
+        match &self.opening {
+            Some((_, hello)) => tick.min(*hello),
+            None => tick,
         }
     }
 
@@ -242,10 +277,12 @@ impl Driver {
         self.agent.handle(Input::Disconnected);
     }
 
+    /// Switches to the new stream, once its Hello would be accurate or can wait no longer.
     fn send_hello(&mut self) {
         let ready = self.agent.is_ready_for_hello();
         let Some((opened, _)) = self.opening.take_if(|(_, at)| ready || Instant::now() >= *at) else { return };
         let Opened { link, response_ms, ended, unsure } = opened;
+
         self.end_stream(None);
         self.stream =
             Some(Stream { link, outbox: VecDeque::new(), ended, unsure, served: false, responded: false, close: None });
@@ -288,19 +325,15 @@ impl Driver {
     fn perform(&mut self, effect: Effect) {
         #[cfg(all(feature = "faults", debug_assertions))]
         self.faults.before_effect();
+
         let began = Instant::now();
-        if let (Some(result), Some(file)) = (self.volume.perform(&effect), effect.file()) {
+        if let Some(result) = self.volume.perform(&effect)
+            && let Some(file) = effect.file()
+        {
             self.journal_us += micros_since(began);
-            if let Err(e) = &result {
-                tracing::error!(error = %e, repeats = true, "failed to write to the volume");
-            }
-            if let Effect::Replace { content, .. } = effect {
-                self.complete(core::Input::Replaced { file, len: result.is_ok().then_some(content.len() as u64) });
-            } else if let Err(e) = result {
-                self.complete(core::Input::VolumeFailed { file, message: e.to_string() });
-            }
-            return;
+            return self.on_written(effect, file, result);
         }
+
         match effect {
             Effect::Report(report) => self.record(report),
             Effect::Check { journal, commit } => self.check(journal, commit),
@@ -308,18 +341,35 @@ impl Driver {
             Effect::Fatal(why) => self.end = Some(End::Restart(why)),
             call @ (Effect::Reload { .. } | Effect::ReadBack) => {
                 let journal_us = std::mem::take(&mut self.journal_us);
-                self.call(true, call, journal_us);
+                self.call(Lane::Configuration, call, journal_us);
             }
-            call => self.call(false, call, 0),
+            call => self.call(Lane::Members, call, 0),
+        }
+    }
+
+    /// Reports the result of a write to the core, which assumes that any write except a replacement succeeds.
+    fn on_written(&mut self, effect: Effect, file: File, result: std::io::Result<()>) {
+        if let Err(e) = &result {
+            tracing::error!(error = %e, repeats = true, "failed to write to the volume");
+        }
+
+        if let Effect::Replace { content, .. } = effect {
+            let len = if result.is_ok() { Some(content.len() as u64) } else { None };
+            self.complete(core::Input::Replaced { file, len });
+        } else if let Err(e) = result {
+            self.complete(core::Input::VolumeFailed { file, message: e.to_string() });
         }
     }
 
     /// Queues a call. Each lane has one call in flight, so there is room. The core repeats it after a reconnect.
-    fn call(&mut self, configuration: bool, effect: Effect, journal_us: u64) {
+    fn call(&mut self, lane: Lane, effect: Effect, journal_us: u64) {
         let Some(connection) = self.connection else { return };
         let member_root = self.agent.core.members().current_root();
-        let lane = if configuration { &self.config_calls } else { &self.member_calls };
-        if lane.try_send(Call { connection, effect, journal_us, member_root }).is_err() {
+        let calls = match lane {
+            Lane::Configuration => &self.config_calls,
+            Lane::Members => &self.member_calls,
+        };
+        if calls.try_send(Call { connection, effect, journal_us, member_root }).is_err() {
             self.end = Some(End::Restart("the scalwsd call queue is full or closed".to_owned()));
         }
     }
@@ -327,7 +377,7 @@ impl Driver {
     fn check(&self, journal: Arc<str>, commit: u64) {
         tracing::error!(commit, "scalwsd crashed during a reload; searching for the resource that caused it");
         let checker = self.checker.clone();
-        let checked = self.checked.0.clone();
+        let checked = self.checked.sender.clone();
         tokio::spawn(async move {
             let dead = checker.find_crashing(&journal, commit).await;
             let _gone = checked.send(dead).await;
@@ -358,7 +408,9 @@ impl Driver {
                     "push rejected"
                 );
             }
-            Report::MembersApplied { .. } => _ = self.status.members.inc(),
+            Report::MembersApplied { .. } => {
+                self.status.members.inc();
+            }
             Report::MembersRefused { set, code, message, .. } => {
                 tracing::error!(%set, code, why = message, "member set rejected")
             }
@@ -366,7 +418,8 @@ impl Driver {
         }
     }
 
-    /// Sends as many queued messages as the stream accepts, then closes the stream if that was requested.
+    /// Sends as many queued messages as the stream accepts, then closes the stream if that was requested or too
+    /// many remain.
     fn flush(&mut self) {
         let Some(stream) = &mut self.stream else { return };
         while let Some(message) = stream.outbox.pop_front() {
@@ -379,10 +432,14 @@ impl Driver {
                 Err(mpsc::error::TrySendError::Closed(_)) => stream.outbox.clear(),
             }
         }
-        if let Some(close) = stream.close.take().or((stream.outbox.len() > OUTBOX).then_some(Close::Silent)) {
-            self.end_stream(Some(close));
-            self.drain();
-        }
+
+        let close = match stream.close.take() {
+            Some(close) => close,
+            None if stream.outbox.len() > OUTBOX => Close::Silent,
+            None => return,
+        };
+        self.end_stream(Some(close));
+        self.drain();
     }
 }
 

@@ -11,6 +11,7 @@ use push::Version;
 use push::agent_session::{Timings, Transfer};
 use push::rejection;
 
+use super::reject::Failure;
 use super::{ConfigLane, OpenCommit, Phase, leaves, pair, version_of};
 use crate::core::compaction;
 use crate::core::types::{CallError, Effect, Report};
@@ -20,7 +21,7 @@ impl ConfigLane {
     pub(super) fn start(&mut self, mut transfer: Transfer, out: &mut Vec<Effect>) {
         let version = transfer.version;
         if let Some(fenced) = self.fence(version, transfer.root) {
-            return self.refuse(version, transfer.root, rejection::FENCED, fenced, true, out);
+            return self.refuse(version, transfer.root, rejection::FENCED, fenced, Failure::Transient, out);
         }
 
         // Collected first, because `plan` takes the puts out of the transfer.
@@ -29,11 +30,13 @@ impl ConfigLane {
         let changes = match planned {
             Ok(changes) => changes,
             Err(e) => {
-                let (code, transient) = match &e {
-                    TransferError::Body(_) => (rejection::INVALID_BODY, false),
-                    TransferError::BaseLost | TransferError::SecretsMissing(_) => (rejection::BASE_LOST, true),
+                let (code, failure) = match &e {
+                    TransferError::Body(_) => (rejection::INVALID_BODY, Failure::Permanent),
+                    TransferError::BaseLost | TransferError::SecretsMissing(_) => {
+                        (rejection::BASE_LOST, Failure::Transient)
+                    }
                 };
-                return self.refuse(version, transfer.root, code, e.to_string(), transient, out);
+                return self.refuse(version, transfer.root, code, e.to_string(), failure, out);
             }
         };
 
@@ -131,11 +134,15 @@ impl ConfigLane {
                 if let Some(up) = &mut self.up {
                     up.root = response.root;
                 }
-                self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
+                self.roll_back(rejection::READ_BACK, message, Vec::new(), Failure::Permanent, out);
             }
-            Err(CallError::Refused(message)) => self.roll_back(rejection::PROXY_ERROR, message, Vec::new(), false, out),
+            Err(CallError::Refused(message)) => {
+                self.roll_back(rejection::PROXY_ERROR, message, Vec::new(), Failure::Permanent, out)
+            }
             Err(CallError::Gone | CallError::Conflict(_)) => self.down(),
-            Err(CallError::Journal(message)) => self.roll_back(rejection::VOLUME, message, Vec::new(), true, out),
+            Err(CallError::Journal(message)) => {
+                self.roll_back(rejection::VOLUME, message, Vec::new(), Failure::Transient, out)
+            }
         }
     }
 
@@ -167,7 +174,7 @@ impl ConfigLane {
                         return self.accept(out);
                     }
                     let message = format!("scalwsd runs root {} instead of {}", response.root, pending.head.root);
-                    return self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
+                    return self.roll_back(rejection::READ_BACK, message, Vec::new(), Failure::Permanent, out);
                 }
 
                 self.take_not_live(response.not_live, out);
@@ -175,7 +182,7 @@ impl ConfigLane {
             }
             Err(CallError::Gone) => self.down(),
             Err(CallError::Refused(message)) if follows_reload => {
-                self.roll_back(rejection::READ_BACK, message, Vec::new(), false, out);
+                self.roll_back(rejection::READ_BACK, message, Vec::new(), Failure::Permanent, out);
             }
             Err(_) => {
                 self.phase = Phase::Idle;
@@ -276,7 +283,7 @@ impl ConfigLane {
 
     pub(super) fn do_adopt(&mut self, version: Version, root: Digest, out: &mut Vec<Effect>) {
         if let Some(fenced) = self.fence(version, root) {
-            return self.refuse(version, root, rejection::FENCED, fenced, true, out);
+            return self.refuse(version, root, rejection::FENCED, fenced, Failure::Transient, out);
         }
 
         if self.head.is_none() && self.tree.current_root() == root {
@@ -287,7 +294,7 @@ impl ConfigLane {
 
         let Some(head) = self.head.filter(|head| head.root == root && self.absent.is_empty()) else {
             let message = "the agent has a different root".to_owned();
-            return self.refuse(version, root, rejection::BASE_LOST, message, true, out);
+            return self.refuse(version, root, rejection::BASE_LOST, message, Failure::Transient, out);
         };
 
         if version_of(&head) != version {

@@ -7,6 +7,7 @@ use proxy_api::packed::PackedResource;
 use proxy_api::{Digest, Key};
 use push::rejection;
 
+use super::reject::Failure;
 use super::{ConfigLane, Phase, QUARANTINED, leaves};
 use crate::core::types::{CallError, Effect};
 
@@ -20,6 +21,7 @@ impl ConfigLane {
         if runs {
             return self.accept(out);
         }
+
         let crashes: BTreeSet<&String> = pending.tries.iter().filter(|start| **start != up.start).collect();
         if crashes.is_empty() {
             return self.attempt(out);
@@ -30,6 +32,7 @@ impl ConfigLane {
             out.push(Effect::Check { journal: self.journal.clone(), commit });
             return;
         }
+
         let message = match crashes.len() {
             1 => "scalwsd crashed while loading the configuration".to_owned(),
             n => format!("scalwsd crashed {n} times while loading the configuration"),
@@ -40,19 +43,20 @@ impl ConfigLane {
             let leaf = |key: &Key| pending.changes.puts.get(key).or_else(|| kept(key)).map(PackedResource::leaf);
             let blamed: Vec<Digest> = pending.dead.iter().filter_map(leaf).take(QUARANTINED).collect();
             self.quarantine(&blamed);
-            return self.roll_back(rejection::CRASHED, message, blamed, false, out);
+            return self.roll_back(rejection::CRASHED, message, blamed, Failure::Permanent, out);
         }
         if crashes.len() < 2 {
             return self.attempt(out);
         }
+
         // The crashes may have an external cause, so quarantine nothing locally. The controller decides, based on what
         // is live on other proxies. Too many suspects are not reported at all.
         let suspects: Vec<Digest> = leaves(&pending.changes).take(QUARANTINED + 1).collect();
         if suspects.is_empty() || suspects.len() > QUARANTINED {
             let message = format!("{message}; no resource was identified as the cause");
-            return self.roll_back(rejection::CRASH_LOOP, message, Vec::new(), true, out);
+            return self.roll_back(rejection::CRASH_LOOP, message, Vec::new(), Failure::Transient, out);
         }
-        self.roll_back(rejection::CRASHED, message, suspects, false, out);
+        self.roll_back(rejection::CRASHED, message, suspects, Failure::Permanent, out);
     }
 
     /// Quarantines leaves. They are journaled when the open commit is rolled back.
@@ -107,7 +111,7 @@ impl ConfigLane {
         if self.phase == Phase::Reloading && self.pending.is_some() {
             // The file length is now unknown, so force a truncation.
             self.len = u64::MAX;
-            return self.roll_back(rejection::VOLUME, message.to_owned(), Vec::new(), true, out);
+            return self.roll_back(rejection::VOLUME, message.to_owned(), Vec::new(), Failure::Transient, out);
         }
         out.push(Effect::Fatal(format!("cannot write the configuration journal: {message}")));
     }

@@ -6,6 +6,13 @@ use push::Version;
 use super::{ConfigLane, Phase, version_of};
 use crate::core::types::{Effect, Report};
 
+/// Whether a retry of the rejected root may succeed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Failure {
+    Transient,
+    Permanent,
+}
+
 impl ConfigLane {
     /// Returns the reason if a version is outdated or conflicts with the applied one.
     pub(super) fn fence(&self, version: Version, root: Digest) -> Option<String> {
@@ -15,13 +22,16 @@ impl ConfigLane {
                 version.epoch, self.highest_epoch
             ));
         }
+
         let head = self.head?;
         let applied = version_of(&head);
         if version < applied {
             return Some(format!("version {version} is older than the applied version {applied}"));
         }
-        (version == applied && root != head.root)
-            .then(|| format!("version {version} was already applied with a different root"))
+        if version == applied && root != head.root {
+            return Some(format!("version {version} was already applied with a different root"));
+        }
+        None
     }
 
     /// Rolls back the open commit and rejects its push.
@@ -30,7 +40,7 @@ impl ConfigLane {
         code: &'static str,
         message: String,
         leaves: Vec<Digest>,
-        transient: bool,
+        failure: Failure,
         out: &mut Vec<Effect>,
     ) {
         let Some(pending) = self.pending.take() else { return };
@@ -39,11 +49,15 @@ impl ConfigLane {
         if std::mem::take(&mut self.quarantined_unwritten) {
             self.append_settled(&[Record::Quarantined { leaves: self.quarantined.clone() }], out);
         }
-        let version = version_of(&pending.head);
-        let root = pending.head.root;
+
+        // Only the stream that sent the transfer expects its NACK.
         if pending.stream == self.stream {
+            let version = version_of(&pending.head);
+            let root = pending.head.root;
+            let transient = failure == Failure::Transient;
             out.push(Effect::Report(Report::Refused { version, root, code, message, leaves, transient }));
         }
+
         self.unlink_unreferenced(out);
         self.advance(out);
     }
@@ -54,9 +68,10 @@ impl ConfigLane {
         root: Digest,
         code: &'static str,
         message: String,
-        transient: bool,
+        failure: Failure,
         out: &mut Vec<Effect>,
     ) {
+        let transient = failure == Failure::Transient;
         out.push(Effect::Report(Report::Refused { version, root, code, message, leaves: Vec::new(), transient }));
     }
 }

@@ -37,6 +37,15 @@ pub(super) enum Decoded {
     },
 }
 
+impl Decoded {
+    fn new(seq: u64, set: Arc<str>, digest: Prefix, change: Result<MembersChange, &'static str>) -> Decoded {
+        match change {
+            Ok(change) => Decoded::Change(Change { seq, set, change, digest }),
+            Err(why) => Decoded::Rejection { seq, set, why },
+        }
+    }
+}
+
 /// The member updates of one stream.
 #[derive(Debug, Default)]
 pub(super) struct MemberLane {
@@ -60,39 +69,33 @@ impl MemberLane {
     }
 
     fn take(&mut self, seq: u64, message: Members) -> Result<Decoded, ProtocolError> {
-        let content = message.content.ok_or(ProtocolError("a member message without content"))?;
-        let (set, before, digest) = if let Content::Drop(_) = content {
-            wire::name(&message.set_name, limits::SET_NAME)?;
-            self.names.remove(message.set_id, &message.set_name);
-            (message.set_name.as_str().into(), None, Prefix::of(&members(&message.set_name, [])))
-        } else {
-            let digest = wire::prefix(&message.digest)?;
-            let (set, before) = self.name(message.set_id, &message.set_name, digest)?;
-            (set, before, digest)
-        };
+        match message.content.ok_or(ProtocolError("a member message without content"))? {
+            Content::Drop(_) => {
+                wire::name(&message.set_name, limits::SET_NAME)?;
+                self.names.remove(message.set_id, &message.set_name);
 
-        let change = match content {
-            Content::Drop(_) => Ok(MembersChange::Drop),
-            Content::Full(full) => sorted(full.members).and_then(|all| {
-                let right = digest.fits(&members(&set, all.iter().map(|member| &**member)));
-                if right { Ok(MembersChange::Full(all)) } else { Err("members do not match their digest") }
-            }),
+                let digest = Prefix::of(&members(&message.set_name, []));
+                Ok(Decoded::new(seq, message.set_name.as_str().into(), digest, Ok(MembersChange::Drop)))
+            }
+            Content::Full(full) => {
+                let digest = wire::prefix(&message.digest)?;
+                let (set, _) = self.name(message.set_id, &message.set_name, digest)?;
+
+                let change = full_change(&set, digest, full.members);
+                Ok(Decoded::new(seq, set, digest, change))
+            }
             Content::Delta(delta) => {
+                let digest = wire::prefix(&message.digest)?;
+                let (set, previous_digest) = self.name(message.set_id, &message.set_name, digest)?;
+
+                // An empty base stands for the result of the set's previous message on this stream.
                 let base = match &delta.base[..] {
-                    [] => before.ok_or(ProtocolError("member delta without a base"))?,
+                    [] => previous_digest.ok_or(ProtocolError("member delta without a base"))?,
                     base => wire::prefix(base)?,
                 };
-                let remove = delta.remove;
-                sorted(delta.add).and_then(|add| {
-                    let ascending = remove.len() <= limits::MEMBERS && remove.is_sorted_by(|a, b| a < b);
-                    if ascending { Ok(MembersChange::Delta { base, add, remove }) } else { Err(POSITIONS) }
-                })
+                Ok(Decoded::new(seq, set, digest, delta_change(base, delta.add, delta.remove)))
             }
-        };
-        Ok(match change {
-            Ok(change) => Decoded::Change(Change { seq, set, change, digest }),
-            Err(why) => Decoded::Rejection { seq, set, why },
-        })
+        }
     }
 
     /// Returns the bytes of a batch once its last part has arrived.
@@ -113,7 +116,10 @@ impl MemberLane {
             return Ok(Some(part.updates));
         }
         self.partial.extend_from_slice(&part.updates);
-        Ok((part.remaining == 0).then(|| std::mem::take(&mut self.partial).into()))
+        if part.remaining > 0 {
+            return Ok(None);
+        }
+        Ok(Some(std::mem::take(&mut self.partial).into()))
     }
 
     pub(super) fn take_batch(&mut self, part: MembersBatch) -> Result<Vec<Decoded>, ProtocolError> {
@@ -180,17 +186,34 @@ impl MemberLane {
 
     /// Returns whether `root` differs from the root expected at this sequence number, at most once per heartbeat.
     pub(super) fn differs(&mut self, root: Digest) -> bool {
-        match self.expected {
-            Some((seq, expected)) if seq <= self.applied => {
-                self.expected = None;
-                seq == self.applied && expected != root
-            }
-            _ => false,
+        let Some((seq, expected)) = self.expected else { return false };
+        if seq > self.applied {
+            return false;
         }
+
+        self.expected = None;
+        // Once later updates are applied, the roots are not comparable.
+        seq == self.applied && expected != root
     }
 }
 
-const POSITIONS: &str = "member indexes are unsorted or exceed the limit";
+/// Validates the members of a full set against its digest.
+fn full_change(set: &str, digest: Prefix, all: Vec<String>) -> Result<MembersChange, &'static str> {
+    let all = sorted(all)?;
+    if !digest.fits(&members(set, all.iter().map(|member| &**member))) {
+        return Err("members do not match their digest");
+    }
+    Ok(MembersChange::Full(all))
+}
+
+/// Validates a delta. `remove` has indexes into the sorted members of the base.
+fn delta_change(base: Prefix, add: Vec<String>, remove: Vec<u32>) -> Result<MembersChange, &'static str> {
+    let add = sorted(add)?;
+    if remove.len() > limits::MEMBERS || !remove.is_sorted_by(|a, b| a < b) {
+        return Err("member indexes are unsorted or exceed the limit");
+    }
+    Ok(MembersChange::Delta { base, add, remove })
+}
 
 /// Checks that the members are sorted, unique and within the limits.
 fn sorted(members: Vec<String>) -> Result<Vec<Arc<str>>, &'static str> {

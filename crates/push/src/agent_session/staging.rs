@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use prost::Message;
-use proto::v1::{Begin, Change, Patch, Put, change};
+use proto::v1::{Begin, Blob, Change, Patch, Put, change};
 use proxy_api::digest::leaf;
 use proxy_api::packed::{Digests, PackedResource, Resources};
 use proxy_api::{Digest, Key};
@@ -69,14 +69,18 @@ impl std::fmt::Debug for Staging {
 
 impl Staging {
     /// Starts a transfer. One that exceeds `limit` is rejected before anything is buffered.
+    ///
+    /// A [`ProtocolError`] closes the stream, whereas a [`Rejection`] is sent as a NACK.
     pub(super) fn new(begin: &Begin, limit: u64) -> Result<Result<Staging, Rejection>, ProtocolError> {
         let version = Version::from(begin.version.ok_or(ProtocolError("Begin without a version"))?);
         let replaced = wire::bucket_numbers(&begin.replaced_buckets)?.to_vec();
         let base_root = wire::prefix(&begin.base_root)?;
         let root = wire::digest(&begin.root)?;
+
         if begin.bytes > limit {
             return Ok(Err(Rejection(rejection::TOO_LARGE, "the transfer exceeds the agent's staging limit")));
         }
+
         Ok(Ok(Staging {
             transfer: begin.transfer,
             version,
@@ -106,15 +110,24 @@ impl Staging {
         if offset < self.received || self.complete.is_some() {
             return Ok(());
         }
+
+        // Requested secrets are not part of the size that Begin announced.
         let end = self.received.saturating_add(data.len() as u64);
         let limit = if self.requested.is_some() { self.limit } else { self.expected };
         if offset > self.received || end > limit {
             return Err(ProtocolError("a chunk is missing, or there are too many"));
         }
         self.received = end;
-        if self.rejected.is_some() {
-            return Ok(());
+
+        if self.rejected.is_none() {
+            self.append_to_buffer(data);
+            self.decode_buffer();
         }
+        Ok(())
+    }
+
+    /// Grows the buffer by hand, because a `Vec` would free its old allocation without zeroizing it.
+    fn append_to_buffer(&mut self, data: &[u8]) {
         let len = self.buffer.len() + data.len();
         if self.buffer.capacity() < len {
             let mut larger = Zeroizing::new(Vec::with_capacity(len.max(2 * self.buffer.len())));
@@ -122,14 +135,19 @@ impl Staging {
             self.buffer = larger;
         }
         self.buffer.extend_from_slice(data);
+    }
+
+    /// Decodes the changes that have arrived in full, and keeps the rest in the buffer.
+    fn decode_buffer(&mut self) {
         let complete = complete_changes(&self.buffer);
-        if complete > 0 {
-            let rest = Zeroizing::new(self.buffer[complete..].to_vec());
-            // Decoded fields are slices of the buffer, so no key is copied without being zeroized.
-            let bytes = Bytes::from_owner(std::mem::replace(&mut self.buffer, rest));
-            self.rejected = self.decode(bytes.slice(..complete)).err();
+        if complete == 0 {
+            return;
         }
-        Ok(())
+
+        let rest = Zeroizing::new(self.buffer[complete..].to_vec());
+        // Decoded fields are slices of the buffer, so no key is copied without being zeroized.
+        let bytes = Bytes::from_owner(std::mem::replace(&mut self.buffer, rest));
+        self.rejected = self.decode(bytes.slice(..complete)).err();
     }
 
     /// Returns whether all announced bytes have arrived and a Commit would not be a duplicate.
@@ -149,33 +167,26 @@ impl Staging {
 
     /// Fails unless all bytes so far were valid changes.
     pub(super) fn commit(&self) -> Result<(), Rejection> {
-        self.rejected.or((!self.buffer.is_empty()).then_some(MALFORMED)).map_or(Ok(()), Err)
+        if let Some(rejection) = self.rejected {
+            return Err(rejection);
+        }
+        if !self.buffer.is_empty() {
+            // The last change is truncated.
+            return Err(MALFORMED);
+        }
+        Ok(())
     }
 
     fn decode(&mut self, mut bytes: Bytes) -> Result<(), Rejection> {
         while !bytes.is_empty() {
             let change = Change::decode_length_delimited(&mut bytes).map_err(|_| MALFORMED)?;
             match change.change.ok_or(MALFORMED)? {
-                change::Change::Blob(blob) => {
-                    let secret = Secret::new(blob.data.to_vec());
-                    if secret.digest().0[..] != blob.digest[..] {
-                        return Err(Rejection(rejection::MALFORMED, "secret does not match its digest"));
-                    }
-                    self.blobs.insert(secret.digest(), secret);
-                }
+                change::Change::Blob(blob) => self.blob(&blob)?,
                 _ if self.requested.is_some() => {
                     return Err(Rejection(rejection::MALFORMED, "the response to BlobRequest contains other changes"));
                 }
                 change::Change::Put(put) => self.put(&put)?,
-                change::Change::Patch(patch) => {
-                    let key = self.unique_key(&patch.kind, &patch.name)?;
-                    wire::digests(&patch.secrets, limits::SECRETS)
-                        .map_err(|ProtocolError(what)| Rejection(rejection::MALFORMED, what))?;
-                    // Copy, because a slice would keep the whole buffer and its keys alive.
-                    let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-                    let secrets = patch.secrets.iter().map(copy).collect();
-                    self.patches.insert(key, Patch { middle: copy(&patch.middle), secrets, ..patch });
-                }
+                change::Change::Patch(patch) => self.patch(patch)?,
                 change::Change::Remove(remove) => {
                     let key = self.unique_key(&remove.kind, &remove.name)?;
                     self.removes.insert(key);
@@ -185,11 +196,30 @@ impl Staging {
         Ok(())
     }
 
+    fn blob(&mut self, blob: &Blob) -> Result<(), Rejection> {
+        let secret = Secret::new(blob.data.to_vec());
+        if secret.digest().0[..] != blob.digest[..] {
+            return Err(Rejection(rejection::MALFORMED, "secret does not match its digest"));
+        }
+        self.blobs.insert(secret.digest(), secret);
+        Ok(())
+    }
+
     fn put(&mut self, put: &Put) -> Result<(), Rejection> {
         let key = self.unique_key(&put.kind, &put.name)?;
-        let secrets = wire::digests(&put.secrets, limits::SECRETS)
-            .map_err(|ProtocolError(what)| Rejection(rejection::MALFORMED, what))?;
+        let secrets = wire::digests(&put.secrets, limits::SECRETS).map_err(malformed)?;
         self.insert(&key, &put.body, &secrets)
+    }
+
+    fn patch(&mut self, patch: Patch) -> Result<(), Rejection> {
+        let key = self.unique_key(&patch.kind, &patch.name)?;
+        wire::digests(&patch.secrets, limits::SECRETS).map_err(malformed)?;
+
+        // Copy, because a slice would keep the whole buffer and its keys alive.
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        let secrets = patch.secrets.iter().map(copy).collect();
+        self.patches.insert(key, Patch { middle: copy(&patch.middle), secrets, ..patch });
+        Ok(())
     }
 
     /// Adds a put if the body can be stored in the journal.
@@ -205,7 +235,10 @@ impl Staging {
     fn unique_key(&self, kind: &str, name: &str) -> Result<Key, Rejection> {
         let key = key(kind, name)?;
         let listed = self.puts.get(&key).is_some() || self.patches.contains_key(&key) || self.removes.contains(&key);
-        if listed { Err(Rejection(rejection::MALFORMED, "duplicate resource in the transfer")) } else { Ok(key) }
+        if listed {
+            return Err(Rejection(rejection::MALFORMED, "duplicate resource in the transfer"));
+        }
+        Ok(key)
     }
 
     /// Converts patches into puts. Returns `None` if one does not fit the local body, which requires a resync.
@@ -236,23 +269,33 @@ impl Staging {
         if !self.base_root.fits(&base_root) || self.resolve_patches(local).is_none() {
             return Ok(Outcome::NoBase);
         }
+
         let mut puts = self.puts;
         let mut removes = self.removes;
         removes.retain(|key| tree.leaf(key).is_some());
+
+        // A replaced bucket keeps only the resources that the transfer puts.
         for number in &self.replaced {
             tree.for_each_leaf(*number, &mut |key, _| {
-                removes.extend(Some(key.to_key()).filter(|key| puts.get(key).is_none()));
+                let key = key.to_key();
+                if puts.get(&key).is_none() {
+                    removes.insert(key);
+                }
             });
         }
+
+        // Skip the puts that change nothing. This must follow the step above, which would remove their resources.
         if !tree.is_empty() {
             puts.retain(|put| !exists(put, tree));
         }
+
         if puts.root_over(tree, &removes) != self.root {
             return Err(Rejection(rejection::ROOT_MISMATCH, "the transfer does not produce the announced root"));
         }
         if puts.is_empty() && removes.is_empty() {
             return Ok(Outcome::Unchanged);
         }
+
         let needed: BTreeSet<Digest> = puts.packed().flat_map(PackedResource::secrets).collect();
         let blobs = self.blobs.into_iter().filter(|(digest, _)| needed.contains(digest)).collect();
         Ok(Outcome::Apply(Box::new(Transfer {
@@ -271,9 +314,13 @@ impl Staging {
     }
 }
 
+fn malformed(ProtocolError(what): ProtocolError) -> Rejection {
+    Rejection(rejection::MALFORMED, what)
+}
+
 fn key(kind: &str, name: &str) -> Result<Key, Rejection> {
-    let checked = wire::name(kind, limits::NAME).and_then(|()| wire::name(name, limits::NAME));
-    checked.map_err(|ProtocolError(what)| Rejection(rejection::MALFORMED, what))?;
+    wire::name(kind, limits::NAME).map_err(malformed)?;
+    wire::name(name, limits::NAME).map_err(malformed)?;
     Ok(Key::new(kind, name))
 }
 
@@ -296,13 +343,19 @@ fn complete_changes(bytes: &[u8]) -> usize {
 fn apply_patch(current: &[u8], patch: &Patch) -> Option<Bytes> {
     let head = usize::try_from(patch.head).ok()?;
     let tail = usize::try_from(patch.tail).ok()?;
-    let from = current.len().checked_sub(tail).filter(|from| head <= *from)?;
-    Some([&current[..head], &patch.middle, &current[from..]].concat().into())
+    let tail_start = current.len().checked_sub(tail)?;
+    if head > tail_start {
+        return None;
+    }
+    Some([&current[..head], &patch.middle, &current[tail_start..]].concat().into())
 }
 
 /// The body is embedded verbatim in a journal line.
 fn is_one_json_line(body: &[u8]) -> bool {
-    body.iter().fold(u8::MAX, |least, byte| least.min(*byte)) >= 0x20
-        && serde_json::from_slice::<&serde_json::value::RawValue>(body)
-            .is_ok_and(|value| value.get().len() == body.len())
+    let lowest_byte = body.iter().fold(u8::MAX, |lowest, byte| lowest.min(*byte));
+    if lowest_byte < 0x20 {
+        return false;
+    }
+    // A raw value excludes surrounding whitespace, so the lengths differ if there is any.
+    serde_json::from_slice::<&serde_json::value::RawValue>(body).is_ok_and(|value| value.get().len() == body.len())
 }

@@ -7,6 +7,13 @@ use proxy_api::{Digest, Key};
 use super::frames::{Builder, FrameKey};
 use super::{Desired, Fleet, Frames};
 
+/// How an agent gets the secrets that the resources of a transfer reference.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SecretDelivery {
+    InTransfer,
+    OnRequest,
+}
+
 impl Fleet {
     /// Returns the shared delta from `base` to `to`, or `None` if `base` is neither empty nor in the history.
     pub fn delta(&mut self, base: &Digest, to: &Desired) -> Option<Arc<Frames>> {
@@ -14,34 +21,46 @@ impl Fleet {
         if let Some(frames) = self.cache.get(&key) {
             return Some(frames);
         }
+
         let mut builder = Builder::new(*base, to.root);
         if *base == self.empty_root {
             let mut keys = self.keys_at(to, &Vec::from_iter(0..=u8::MAX));
             // The stable sort merges the sorted buckets.
             keys.sort();
-            self.put_all(&mut builder, to, keys, true);
+            self.put_all(&mut builder, to, keys, SecretDelivery::InTransfer);
         } else if *base != to.root {
             let from = self.history.serial_of(base)?;
-            let mut changed = self.history.changed_since(from);
-            // A root can recur, so `from` may be the later one.
-            for key in self.snapshots.by_serial.get(&to.serial).into_iter().flat_map(|it| it.replaced.keys()) {
-                changed.entry(key).or_insert_with(|| self.tree.get(key));
-            }
-            for (key, before) in changed {
-                match self.entry_at(to.serial, key) {
-                    Some(now) if Some(now.leaf) == before => {}
-                    Some(now) => {
-                        let old = before.and_then(|leaf| self.bodies.get(&leaf));
-                        builder.put(key, &now.resource, old, now.secrets, |since| since > from);
-                    }
-                    None if before.is_some() => builder.remove(key),
-                    None => {}
-                }
-            }
+            self.put_changes(&mut builder, from, to);
         }
+
         let frames = Arc::new(builder.build(self.sizes.sent_chunk));
         self.cache.insert(key, &frames);
         Some(frames)
+    }
+
+    /// Adds the differences between the configuration with the serial `from` and `to`.
+    fn put_changes(&self, builder: &mut Builder, from: u64, to: &Desired) {
+        let mut changed = self.history.changed_since(from);
+        // A root can recur, so `from` may be the later one.
+        for key in self.keys_replaced_after(to.serial) {
+            changed.entry(key).or_insert_with(|| self.tree.get(key));
+        }
+
+        for (key, old_leaf) in changed {
+            let Some(entry) = self.entry_at(to.serial, key) else {
+                if old_leaf.is_some() {
+                    builder.remove(key);
+                }
+                continue;
+            };
+            if old_leaf == Some(entry.leaf) {
+                continue;
+            }
+
+            let old_body = old_leaf.and_then(|leaf| self.bodies.get(&leaf));
+            let is_new_secret = |first_referenced| first_referenced > from;
+            builder.put(key, &entry.resource, old_body, entry.secrets, is_new_secret);
+        }
     }
 
     /// Returns a transfer that replaces every bucket whose digest differs from the agent's. It contains no secrets; the
@@ -54,13 +73,16 @@ impl Fleet {
         };
         let differing: Vec<u8> =
             (0..=u8::MAX).filter(|n| agent.get(usize::from(*n)) != ours.get(usize::from(*n))).collect();
+
         let key = FrameKey::Buckets(base, to.root, differing.clone());
         if let Some(frames) = self.cache.get(&key) {
             return frames;
         }
+
         let mut builder = Builder::new(base, to.root);
-        self.put_all(&mut builder, to, self.keys_at(to, &differing), false);
+        self.put_all(&mut builder, to, self.keys_at(to, &differing), SecretDelivery::OnRequest);
         builder.replace(differing);
+
         let frames = Arc::new(builder.build(self.sizes.sent_chunk));
         self.cache.insert(key, &frames);
         frames
@@ -69,16 +91,20 @@ impl Fleet {
     /// Returns the keys that `to` may have in some buckets, whose numbers are sorted.
     fn keys_at(&self, to: &Desired, buckets: &[u8]) -> Vec<&Key> {
         let current = buckets.iter().flat_map(|number| self.tree.bucket(*number)).map(|(key, _)| key);
-        let replaced = self.snapshots.by_serial.get(&to.serial).into_iter().flat_map(|it| it.replaced.keys());
-        let removed =
-            replaced.filter(|key| self.tree.get(key).is_none() && buckets.binary_search(&key.bucket()).is_ok());
+        let was_removed = |key: &&Key| self.tree.get(key).is_none() && buckets.binary_search(&key.bucket()).is_ok();
+        let removed = self.keys_replaced_after(to.serial).filter(was_removed);
         current.chain(removed).collect()
     }
 
-    fn put_all(&self, builder: &mut Builder, to: &Desired, keys: Vec<&Key>, with_secrets: bool) {
+    /// Returns the keys that have changed since a snapshot was taken, or none if `serial` has no snapshot.
+    fn keys_replaced_after(&self, serial: u64) -> impl Iterator<Item = &Key> {
+        self.snapshots.by_serial.get(&serial).into_iter().flat_map(|snapshot| snapshot.replaced.keys())
+    }
+
+    fn put_all(&self, builder: &mut Builder, to: &Desired, keys: Vec<&Key>, delivery: SecretDelivery) {
         for key in keys {
             if let Some(entry) = self.entry_at(to.serial, key) {
-                builder.put(key, &entry.resource, None, entry.secrets, |_| with_secrets);
+                builder.put(key, &entry.resource, None, entry.secrets, |_| delivery == SecretDelivery::InTransfer);
             }
         }
     }

@@ -96,6 +96,14 @@ pub struct Resource {
     since: u64,
 }
 
+/// The result of storing a resource.
+enum PutOutcome {
+    Unchanged,
+    Added,
+    /// Contains the previous leaf.
+    Replaced(Digest),
+}
+
 /// The desired state of one fleet.
 pub struct Fleet {
     epoch: u64,
@@ -212,10 +220,14 @@ impl Fleet {
         let mut puts: Vec<&Item> = change.puts.iter().collect();
         puts.sort_by_key(|item| &item.key);
         for item in puts {
+            let old_leaf = match self.put(item, serial) {
+                PutOutcome::Unchanged => continue,
+                PutOutcome::Added => None,
+                PutOutcome::Replaced(leaf) => Some(leaf),
+            };
             // The first publication needs no history, because the delta from the empty root is the whole tree.
-            let old = self.put(item, serial);
             if self.is_published() {
-                changed.extend(old.map(|old| (item.key.clone(), old)));
+                changed.push((item.key.clone(), old_leaf));
             }
         }
         drop(change.puts);
@@ -247,11 +259,10 @@ impl Fleet {
         self.published()
     }
 
-    /// Stores a resource and returns its previous leaf, or `None` if it is unchanged.
-    fn put(&mut self, item: &Item, serial: u64) -> Option<Option<Digest>> {
+    fn put(&mut self, item: &Item, serial: u64) -> PutOutcome {
         let leaf = leaf(&item.key, &item.body);
         if self.is_published() && self.tree.get(&item.key) == Some(leaf) {
-            return None;
+            return PutOutcome::Unchanged;
         }
         self.preserve(&item.key);
 
@@ -264,11 +275,12 @@ impl Fleet {
 
         self.quarantined.desired(&item.key, &leaf);
         let resource = Resource { body: item.body.clone(), secrets, since: serial };
-        Some(self.tree.insert_at(item.key.clone(), leaf, resource).map(|(leaf, old)| {
-            self.secrets.release(&old.secrets);
-            self.bodies.insert(leaf, old.body);
-            leaf
-        }))
+        let Some((old_leaf, old)) = self.tree.insert_at(item.key.clone(), leaf, resource) else {
+            return PutOutcome::Added;
+        };
+        self.secrets.release(&old.secrets);
+        self.bodies.insert(old_leaf, old.body);
+        PutOutcome::Replaced(old_leaf)
     }
 
     fn resource(&self, key: &Key) -> Option<&Resource> {

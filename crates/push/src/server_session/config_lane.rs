@@ -244,6 +244,7 @@ impl ConfigLane {
         if let Some((transfer, reason)) = self.abort.take() {
             return Some(Message::Abort(Abort { transfer, reason: reason.to_owned() }));
         }
+
         match &mut self.state {
             State::InFlight(flight) => flight.next(now),
             State::NeedBuckets => self.request_buckets(now),
@@ -330,6 +331,7 @@ impl ConfigLane {
             }
             self.abort = Some((flight.transfer, "base mismatch"));
         }
+
         self.state = State::Idle;
         self.base = Some(base);
         if self.applied.is_some_and(|(_, root)| root != base) {
@@ -351,6 +353,7 @@ impl ConfigLane {
         if self.applied.is_some_and(|(applied, _)| version < applied) {
             return Ok(AckResult::Ignore);
         }
+
         match &self.state {
             State::InFlight(flight) if flight.version == version && flight.frames.root() == root => {
                 self.state = State::Idle
@@ -359,6 +362,7 @@ impl ConfigLane {
             // A late ACK is still authoritative, as are any bucket digests that follow.
             _ => {}
         }
+
         self.highest = self.highest.max(version);
         fleet.gate.join(&self.agent, &self.scalwsd_version);
         fleet.acknowledged(&self.agent, version, &root);

@@ -31,12 +31,12 @@ enum Baseline {
     Known,
     /// The bucket digests must be requested.
     NeedBuckets,
-    /// The request was sent and is repeated at the given time.
-    AwaitingBuckets(u64),
+    /// The request was sent and is repeated at `retry_at`.
+    AwaitingBuckets { retry_at: u64 },
     /// The sets in these differing buckets must be requested.
     NeedSets(Vec<u8>),
-    /// The requested buckets, the listed sets that are current, and the retry time.
-    AwaitingSets(Vec<u8>, IdSet, u64),
+    /// The sets in `buckets` were requested. `current` has those listed so far that need no update.
+    AwaitingSets { buckets: Vec<u8>, current: IdSet, retry_at: u64 },
 }
 
 /// A set to drop once the agent runs a configuration that does not reference it.
@@ -163,6 +163,7 @@ impl MemberLane {
             self.cursor = cursor;
             self.sent = SentVersions::up_to(cursor);
         }
+
         while let Some(batch) = self.next_batch(fleet, None) {
             self.queued.push_back(batch);
         }
@@ -190,14 +191,17 @@ impl MemberLane {
         if self.drops.is_empty() {
             return Some(sets.root());
         }
-        let extra = self.drops.iter().map(|(name, drop)| drop.digest.map(|digest| (Arc::clone(name), Some(digest))));
-        Some(sets.tree().root_after(&extra.collect::<Option<BTreeMap<_, _>>>()?))
+
+        // The agent still has the sets that wait to be dropped. One unknown digest makes the root unknown.
+        let undropped = self.drops.iter().map(|(name, drop)| Some((Arc::clone(name), Some(drop.digest?))));
+        let undropped: BTreeMap<_, _> = undropped.collect::<Option<_>>()?;
+        Some(sets.tree().root_after(&undropped))
     }
 
     /// Returns when the lane's next timer expires.
     pub(super) fn deadline(&self) -> Option<u64> {
         match self.baseline {
-            Baseline::AwaitingBuckets(at) | Baseline::AwaitingSets(_, _, at) => Some(at),
+            Baseline::AwaitingBuckets { retry_at } | Baseline::AwaitingSets { retry_at, .. } => Some(retry_at),
             _ => None,
         }
     }
@@ -208,19 +212,10 @@ impl MemberLane {
         if !fleet.members().remembers(self.cursor) {
             self.start_resync(fleet);
         }
-        match &self.baseline {
-            Baseline::NeedBuckets => return Some(self.request_buckets(now)),
-            Baseline::AwaitingBuckets(at) if now >= *at => return Some(self.request_buckets(now)),
-            Baseline::NeedSets(buckets) | Baseline::AwaitingSets(buckets, _, _) if !matches!(self.baseline, Baseline::AwaitingSets(_, _, at) if now < at) =>
-            {
-                let buckets = buckets.clone();
-                let message = SendMemberSets { buckets: buckets.clone().into() };
-                self.baseline = Baseline::AwaitingSets(buckets, IdSet::default(), now + REQUEST_RETRY_MS);
-                return Some(Message::SendMemberSets(message));
-            }
-            _ => {}
+        if let Some(request) = self.poll_baseline(now) {
+            return Some(request);
         }
-        if self.is_full() || self.paused && !urgent {
+        if self.is_full() || (self.paused && !urgent) {
             return None;
         }
 
@@ -228,12 +223,27 @@ impl MemberLane {
             self.paused = !self.in_flight.is_empty();
             return None;
         };
+
         self.seq += batch.count();
         self.last_size = batch.size();
         let completes = self.complete(fleet);
         self.in_flight.push_back(SentBatch { last_seq: self.seq, bytes: batch.bytes(), completes });
         self.sending = Some((batch, 0));
         self.next_part(fleet)
+    }
+
+    /// Returns the request for the agent's buckets or sets, if one is due.
+    fn poll_baseline(&mut self, now: u64) -> Option<Message> {
+        if self.deadline().is_some_and(|retry_at| now < retry_at) {
+            return None;
+        }
+        match &self.baseline {
+            Baseline::Known => None,
+            Baseline::NeedBuckets | Baseline::AwaitingBuckets { .. } => Some(self.request_buckets(now)),
+            Baseline::NeedSets(buckets) | Baseline::AwaitingSets { buckets, .. } => {
+                Some(self.request_sets(buckets.clone(), now))
+            }
+        }
     }
 
     /// Returns the next part of a batch. It must precede any message with [`MemberLane::seq`].
@@ -268,8 +278,14 @@ impl MemberLane {
     }
 
     fn request_buckets(&mut self, now: u64) -> Message {
-        self.baseline = Baseline::AwaitingBuckets(now + REQUEST_RETRY_MS);
+        self.baseline = Baseline::AwaitingBuckets { retry_at: now + REQUEST_RETRY_MS };
         Message::SendMemberBuckets(SendMemberBuckets {})
+    }
+
+    fn request_sets(&mut self, buckets: Vec<u8>, now: u64) -> Message {
+        let request = SendMemberSets { buckets: buckets.clone().into() };
+        self.baseline = Baseline::AwaitingSets { buckets, current: IdSet::default(), retry_at: now + REQUEST_RETRY_MS };
+        Message::SendMemberSets(request)
     }
 
     /// Starts a resync because the history no longer reaches back to the cursor.
@@ -293,6 +309,7 @@ impl MemberLane {
         if seq > self.seq {
             return Err(ProtocolError("ACK for a member message that was not sent"));
         }
+
         let mut complete = None;
         while let Some(batch) = self.in_flight.front()
             && batch.last_seq <= seq
@@ -300,10 +317,13 @@ impl MemberLane {
             complete = batch.completes.or(complete);
             self.in_flight.pop_front();
         }
-        if self.in_flight.is_empty() && self.in_flight.capacity() > RETAINED_CAPACITY {
-            self.in_flight = VecDeque::new();
+
+        if self.in_flight.is_empty() {
+            self.paused = false;
+            if self.in_flight.capacity() > RETAINED_CAPACITY {
+                self.in_flight = VecDeque::new();
+            }
         }
-        self.paused &= !self.in_flight.is_empty();
         Ok(complete)
     }
 
@@ -320,6 +340,7 @@ impl MemberLane {
     pub(super) fn refuse(&mut self, name: &str, fleet: &Fleet) -> Result<(), ProtocolError> {
         wire::name(name, limits::SET_NAME)?;
         self.refusal_reported = true;
+
         let Some(set) = fleet.members().get(name).filter(|set| set.gone().is_none()) else { return Ok(()) };
         // A set that has changed since will be sent anyway.
         if set.version() <= self.cursor || self.sent.contains(set.version()) {
@@ -330,7 +351,10 @@ impl MemberLane {
 
     /// Returns the rejected sets, or `None` if there are none and that was already reported.
     pub(super) fn still_refused(&mut self) -> Option<Vec<Arc<str>>> {
-        let notified = std::mem::replace(&mut self.refusal_reported, !self.refused.is_empty());
-        notified.then(|| self.refused.keys().cloned().collect())
+        let was_reported = std::mem::replace(&mut self.refusal_reported, !self.refused.is_empty());
+        if !was_reported {
+            return None;
+        }
+        Some(self.refused.keys().cloned().collect())
     }
 }

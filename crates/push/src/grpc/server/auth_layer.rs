@@ -57,14 +57,16 @@ pub(super) fn check(method: Method, request: &mut Request<Body>, now: SystemTime
     match method {
         Method::Enroll => {}
         Method::Sync => {
-            let verified: ClientCertificate =
-                peer.verified.clone().ok_or_else(|| Status::unauthenticated("no credentials"))?;
+            let Some(verified) = peer.verified.clone() else {
+                return Err(Status::unauthenticated("no credentials"));
+            };
             if verified.not_after <= now {
                 return Err(Status::unauthenticated("certificate expired"));
             }
-            request.extensions_mut().insert(verified);
+            request.extensions_mut().insert::<ClientCertificate>(verified);
         }
     }
+
     if request.uri().path() != method.path() {
         return Err(Status::permission_denied("not permitted"));
     }

@@ -121,16 +121,19 @@ impl<H: SessionHandler> Driver<H> {
     ) -> Driver<H> {
         let ClientCertificate { identity: agent, not_after } = verified;
         let Welcome { fleet, name, context } = welcome;
+
         // Register before reading the role so that no change is missed.
         let registered = listener.sessions.begin(&agent);
         let handler = &listener.handler;
         let signal = &registered.signal;
         let now = Instant::now();
+
         let role = handler.role();
         let last_role = role_now(&role, handler.still_leads());
         let authenticated = Agent { uid: agent.uid.as_str().into(), name };
         let session = ServerSession::new(authenticated, last_role.clone(), listener.now_ms())
             .with_heartbeat(handler.heartbeat_ms());
+
         // The first turn registers each waker.
         signal.notify(CONNECTION | STREAM | TIMER);
         Driver {
@@ -164,14 +167,19 @@ impl<H: SessionHandler> Driver<H> {
             if let Err(close) = self.turn(http2, ready) {
                 self.step(Input::Ended(close));
             }
+
+            // Only a closed session has no deadline.
             let Some(deadline) = self.state.session.deadline() else { return Poll::Ready(()) };
-            self.arm(deadline, ready & TIMER != 0);
+            let has_fired = ready & TIMER != 0;
+            self.arm(deadline, has_fired);
 
             let has_flushed = ready & CONNECTION != 0;
             if has_flushed && self.state.session.member_updates_sent() > updates_before + UPDATES_PER_POLL {
                 break;
             }
         }
+
+        // Yield to the other tasks, and continue afterwards.
         context.waker().wake_by_ref();
         Poll::Pending
     }
@@ -198,6 +206,7 @@ impl<H: SessionHandler> Driver<H> {
         self.stream
     }
 
+    /// Handles the signals in `ready`. An error ends the session.
     fn turn(&mut self, http2: &mut Http2, ready: u8) -> Result<(), Close> {
         if ready & REVOKED != 0 {
             return Err(Close::Revoked);
@@ -205,18 +214,16 @@ impl<H: SessionHandler> Driver<H> {
         if ready & SUPERSEDED != 0 {
             self.step(Input::Supersede);
         }
+
+        // The timer also fires when the rate limit allows the next message.
         if ready & (STREAM | TIMER) != 0 {
             self.read(READ_TIME).map_err(|Closed| Close::Gone)?;
         }
         if ready & TIMER != 0 {
-            let now = Instant::now();
-            if self.expires.is_some_and(|at| now >= at) {
-                return Err(Close::Expired);
-            }
-            self.next_tick = now + TICK;
-            self.discount_delay();
-            self.step(Input::Tick);
+            self.tick()?;
         }
+
+        // Any other signal may have given the session something to send.
         if ready != CONNECTION {
             let is_blocked = self.write().map_err(|Closed| Close::Gone)?.is_pending();
             if is_blocked && ready & FLEET != 0 {
@@ -224,11 +231,25 @@ impl<H: SessionHandler> Driver<H> {
                 self.step(Input::FleetChanged);
             }
         }
+
         if ready & CONNECTION != 0 && self.poll_connection(http2).is_ready() {
             // Messages that arrived before the connection closed still count.
             let _ = self.read(LAST_READ_TIME);
             return Err(Close::Gone);
         }
+        Ok(())
+    }
+
+    /// Runs the session's timers, unless the agent's certificate has expired.
+    fn tick(&mut self) -> Result<(), Close> {
+        let now = Instant::now();
+        if self.expires.is_some_and(|at| now >= at) {
+            return Err(Close::Expired);
+        }
+
+        self.next_tick = now + TICK;
+        self.discount_delay();
+        self.step(Input::Tick);
         Ok(())
     }
 
@@ -248,9 +269,10 @@ impl<H: SessionHandler> Driver<H> {
 
     /// Passes the agent's messages to the session, as far as the rate limit and `time` allow.
     fn read(&mut self, time: Duration) -> Result<(), Closed> {
-        // Each update of a batch may need a response of its own.
         let now = Instant::now();
+        // Each update of a batch may need a response of its own.
         let sent = self.sent + self.state.session.member_updates_sent();
+
         loop {
             self.throttled_until = self.rate_limit.until(now, sent);
             if self.throttled_until.is_some() {
@@ -261,6 +283,7 @@ impl<H: SessionHandler> Driver<H> {
                 return Ok(());
             };
             self.rate_limit.on_message(now, sent);
+
             self.ticket_keys.receive(&mut message, self.listener.now_ms());
             if let Some(measurement) = Measurement::of(&message) {
                 self.listener.handler.measure(&self.context, self.registered.number, measurement);
@@ -272,6 +295,7 @@ impl<H: SessionHandler> Driver<H> {
                 break;
             }
         }
+
         self.stream.buffer_frames(&mut Context::from_waker(&self.stream_waker));
         Ok(())
     }
@@ -290,6 +314,7 @@ impl<H: SessionHandler> Driver<H> {
                 may_have_keys |= lane == Lane::Configuration || !message.ticket_keys.is_empty();
                 self.listener.handler.sent(lane, framing::encode(&message, &mut messages));
             }
+
             let is_last = messages.len() < WRITE_BYTES;
             if !messages.is_empty() {
                 self.stream.send(messages, may_have_keys)?;
@@ -303,17 +328,20 @@ impl<H: SessionHandler> Driver<H> {
 
     fn next_message(&mut self) -> Option<ControllerMessage> {
         let Driver { listener, fleet, state, subscription, .. } = self;
-        let (events, push, mut message) = fleet.change(|fleet| {
+        let (role_events, push, mut message) = fleet.change(|fleet| {
             let now = listener.now_ms();
-            let events = state.sync_role(listener.handler.still_leads(), now, fleet);
+            let role_events = state.sync_role(listener.handler.still_leads(), now, fleet);
             let message = state.session.poll(now, fleet);
             // The lock orders this before the next change, which reads it.
             subscription.set_interest(state.session.interest());
-            (events, message.as_ref().and_then(|message| state.session.push_of(message, fleet)), message)
+            let push = message.as_ref().and_then(|message| state.session.push_of(message, fleet));
+            (role_events, push, message)
         });
-        let later = self.state.session.take_events();
+
+        // The handler must be called with no fleet locked.
+        let events = self.state.session.take_events();
+        self.report(role_events);
         self.report(events);
-        self.report(later);
         if let (Some(push), Some(message)) = (push, &mut message) {
             let traceparent = self.listener.handler.push_started(&self.context, self.registered.number, push);
             message.traceparent = traceparent.unwrap_or_default();
@@ -323,12 +351,15 @@ impl<H: SessionHandler> Driver<H> {
 
     fn step(&mut self, input: Input) {
         let Driver { listener, fleet, state, .. } = self;
-        let (first, later) = fleet.change(|fleet| {
+        let (role_events, events) = fleet.change(|fleet| {
             let now = listener.now_ms();
-            (state.sync_role(listener.handler.still_leads(), now, fleet), state.session.step(now, input, fleet))
+            let role_events = state.sync_role(listener.handler.still_leads(), now, fleet);
+            let events = state.session.step(now, input, fleet);
+            (role_events, events)
         });
-        self.report(first);
-        self.report(later);
+
+        self.report(role_events);
+        self.report(events);
     }
 
     fn report(&self, events: Vec<Event>) {

@@ -52,6 +52,7 @@ pub async fn serve<R: Authenticator>(
 ) -> Result<(), ServeError> {
     let service = Service { ca, authenticator };
     let service = EnrollmentServer::new(service).max_decoding_message_size(MAX_MESSAGE_LEN);
+
     let (ready, connections) = mpsc::channel(64);
     let server = tonic::transport::Server::builder()
         .max_connection_age(MAX_CONNECTION_AGE)
@@ -65,9 +66,13 @@ pub async fn serve<R: Authenticator>(
         .layer(AllowOnly(Method::Enroll))
         .add_routes(tonic::service::Routes::new(service))
         .serve_with_incoming(ReceiverStream::new(connections));
+
+    // Clients have no certificate here, so every connection counts as unauthenticated.
+    let expected_agents = || 0;
+    let is_authorized = |_: &AgentIdentity| false;
     tokio::select! {
         served = server => Ok(served?),
-        () = accept(listener, tls, limits, || 0, |_| false, ready) => Ok(()),
+        () = accept(listener, tls, limits, expected_agents, is_authorized, ready) => Ok(()),
         () = shutdown => Ok(()),
     }
 }
@@ -99,19 +104,20 @@ impl<R: Authenticator> Enrollment for Service<R> {
         let _verifying = request.extensions().get::<Peer>().map(|peer| Verifying::start(&peer.entry));
         let EnrollRequest { csr, token } = request.into_inner();
         let token = Zeroizing::new(token);
+
         if token.is_empty() || token.len() > MAX_TOKEN_LEN {
             return Err(Status::unauthenticated("enrollment refused"));
         }
         // Reject an invalid CSR before using the token.
         pki::check_request(&csr).map_err(bad_request)?;
-        let agent = self
-            .authenticator
-            .authenticate(token)
-            .await
-            .ok_or_else(|| Status::unauthenticated("enrollment refused"))?;
+        let Some(agent) = self.authenticator.authenticate(token).await else {
+            return Err(Status::unauthenticated("enrollment refused"));
+        };
+
         let ca = self.ca.load_full();
         let signed = ca.sign(&csr, &agent, SystemTime::now()).map_err(bad_request)?;
         tracing::info!(fleet = %agent.fleet, pod = %agent.pod, uid = %agent.uid, "enrolled an agent");
+
         let der = |certificate: &rustls_pki_types::CertificateDer<'_>| bytes::Bytes::copy_from_slice(certificate);
         Ok(Response::new(EnrollResponse {
             chain: signed.chain.iter().map(der).collect(),

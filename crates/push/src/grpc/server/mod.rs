@@ -74,6 +74,7 @@ pub async fn serve<H: SessionHandler>(
         read_delay: Default::default(),
         started: Instant::now(),
     });
+
     let handler = Arc::clone(&shared.handler);
     let is_authorized = move |agent: &_| handler.is_authorized(agent);
     let (ready, mut connections) = mpsc::channel::<std::io::Result<Connection>>(64);
@@ -92,6 +93,7 @@ pub async fn serve<H: SessionHandler>(
             };
         }
     };
+
     tokio::select! {
         () = accept(listener, tls, limits, || shared.handler.expected_agents(), is_authorized, ready) => Ok(()),
         () = spawn => Ok(()),
@@ -147,8 +149,11 @@ async fn open<H: SessionHandler>(
                 let Ok(stream) = SyncStream::accept(receive, &mut respond) else { continue };
                 return Some(Box::new(Driver::new(Arc::clone(listener), verified, welcome, stream)));
             }
-            // The peer may have reset the stream.
-            Err(status) => _ = respond.send_response(status.into_http(), true),
+            Err(status) => {
+                let end_of_stream = true;
+                // The peer may have reset the stream.
+                let _ = respond.send_response(status.into_http(), end_of_stream);
+            }
         }
     }
 }
@@ -158,9 +163,10 @@ fn authorize<H: SessionHandler>(
     peer: &Peer,
     handler: &H,
 ) -> Result<(ClientCertificate, Welcome<H::Context>), Status> {
-    let denied = || Status::permission_denied("not permitted");
     request.extensions_mut().insert(peer.clone());
     auth_layer::check(Method::Sync, &mut request, SystemTime::now())?;
+
+    let denied = || Status::permission_denied("not permitted");
     // The check guarantees this extension. Fail closed regardless.
     let verified = request.extensions_mut().remove::<ClientCertificate>().ok_or_else(denied)?;
     let welcome = handler.admit(&verified.identity).ok_or_else(denied)?;

@@ -45,7 +45,9 @@ impl Sessions {
     /// Notifies every session when the role changes.
     pub(super) async fn watch_role(self: Arc<Self>, mut role: watch::Receiver<Role>) -> std::convert::Infallible {
         while role.changed().await.is_ok() {
-            self.lock().sessions.values().for_each(|(_, signal)| signal.notify(FLEET));
+            for (_, signal) in self.lock().sessions.values() {
+                signal.notify(FLEET);
+            }
         }
         std::future::pending().await
     }
@@ -54,12 +56,15 @@ impl Sessions {
     pub(super) async fn reauthorize<H: SessionHandler>(self: Arc<Self>, handler: Arc<H>) -> std::convert::Infallible {
         loop {
             tokio::time::sleep(REAUTHORIZE).await;
+
             // Release the lock first so that the checks do not block new sessions.
             let live: Vec<(AgentIdentity, Arc<Signal>)> =
                 self.lock().sessions.iter().map(|(agent, (_, signal))| (agent.clone(), Arc::clone(signal))).collect();
-            live.iter()
-                .filter(|(agent, _)| !handler.is_authorized(agent))
-                .for_each(|(_, signal)| signal.notify(REVOKED));
+            for (agent, signal) in &live {
+                if !handler.is_authorized(agent) {
+                    signal.notify(REVOKED);
+                }
+            }
         }
     }
 

@@ -32,6 +32,20 @@ struct Subscriber {
     members: AtomicBool,
 }
 
+/// The values whose change can give the configuration lane of a session something to send.
+#[derive(PartialEq, Eq)]
+struct ConfigRevision {
+    serial: u64,
+    may_push: bool,
+    gate: u64,
+}
+
+impl ConfigRevision {
+    fn of(fleet: &Fleet) -> ConfigRevision {
+        ConfigRevision { serial: fleet.serial(), may_push: fleet.may_push(), gate: fleet.gate.revision() }
+    }
+}
+
 /// Unsubscribes when dropped.
 pub(super) struct Subscription {
     subscribers: Arc<Mutex<Subscribers>>,
@@ -64,20 +78,23 @@ impl SharedFleet {
         self.change(|fleet| fleet.publish(change))
     }
 
-    /// Runs a closure that may publish or open the load gate, then wakes the sessions that are not waiting for an ACK in a changed lane.
+    /// Runs a closure that may publish or open the load gate, then wakes the sessions that are not waiting for an ACK
+    /// in a changed lane.
     pub fn change<T>(&self, publish: impl FnOnce(&mut Fleet) -> T) -> T {
-        let lanes =
-            |fleet: &Fleet| ((fleet.serial(), fleet.may_push(), fleet.gate.revision()), fleet.members().version());
-        let (before, value, after) = self.with(|fleet| (lanes(fleet), publish(fleet), lanes(fleet)));
-        let configuration = before.0 != after.0;
-        let members = before.1 != after.1;
-        if before == after {
-            return value;
+        let mut fleet = self.lock();
+        let config_before = ConfigRevision::of(&fleet);
+        let members_before = fleet.members().version();
+        let value = publish(&mut fleet);
+        let config_changed = ConfigRevision::of(&fleet) != config_before;
+        let members_changed = fleet.members().version() != members_before;
+        drop(fleet);
+
+        if config_changed || members_changed {
+            self.wake_if(|subscriber| {
+                (config_changed && subscriber.configuration.load(Ordering::Relaxed))
+                    || (members_changed && subscriber.members.load(Ordering::Relaxed))
+            });
         }
-        self.wake_if(|subscriber| {
-            configuration && subscriber.configuration.load(Ordering::Relaxed)
-                || members && subscriber.members.load(Ordering::Relaxed)
-        });
         value
     }
 
@@ -99,7 +116,11 @@ impl SharedFleet {
 
     fn wake_if(&self, is_affected: impl Fn(&Subscriber) -> bool) {
         let subscribers = self.subscribers.lock();
-        subscribers.all.values().filter(|each| is_affected(each)).for_each(|each| each.signal.notify(FLEET));
+        for subscriber in subscribers.all.values() {
+            if is_affected(subscriber) {
+                subscriber.signal.notify(FLEET);
+            }
+        }
     }
 
     /// Subscribes a signal to all changes.

@@ -51,12 +51,20 @@ impl Table {
     }
 
     /// Aborts the oldest connection of the source that has the most at the fullest stage.
-    fn evict(&mut self) -> Option<()> {
-        let sources = self.stages.iter().max_by_key(|sources| sources.values().map(BTreeMap::len).sum::<usize>())?;
-        let oldest =
-            sources.iter().filter_map(|(source, all)| Some((all.len(), Reverse(*all.keys().next()?), *source)));
-        let (_, Reverse(number), source) = oldest.max()?;
-        self.remove(source, number).map(|abort| abort.abort())
+    fn evict(&mut self) {
+        let count = |sources: &Sources| sources.values().map(BTreeMap::len).sum::<usize>();
+        let Some(fullest) = self.stages.iter().max_by_key(|sources| count(sources)) else { return };
+
+        // Of the sources with the most connections, the one with the oldest connection ranks highest.
+        let ranked = fullest.iter().filter_map(|(source, connections)| {
+            let oldest = *connections.keys().next()?;
+            Some((connections.len(), Reverse(oldest), *source))
+        });
+        let Some((_, Reverse(oldest), source)) = ranked.max() else { return };
+
+        if let Some(abort) = self.remove(source, oldest) {
+            abort.abort();
+        }
     }
 }
 
@@ -80,7 +88,9 @@ impl Pool {
         let capacity = capacity.max(1);
         self.permits.add_permits(capacity.saturating_sub(self.capacity));
         for _ in capacity..self.capacity {
-            self.take_place().await.into_iter().for_each(OwnedSemaphorePermit::forget);
+            if let Some(permit) = self.take_place().await {
+                permit.forget();
+            }
         }
         self.capacity = capacity;
     }

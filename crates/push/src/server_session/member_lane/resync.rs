@@ -12,6 +12,8 @@ impl MemberLane {
     pub(in crate::server_session) fn buckets(&mut self, agent: &[Digest], fleet: &mut Fleet) {
         let ours = fleet.member_bucket_digests();
         let sets = fleet.members();
+
+        // An equal bucket needs nothing. For one that matches no recent version, the agent must list its sets.
         let mut versions = sets.bucket_versions(agent);
         let mut unknown = Vec::new();
         for (number, version) in (0..=u8::MAX).zip(&mut versions) {
@@ -21,6 +23,8 @@ impl MemberLane {
                 unknown.push(number);
             }
         }
+
+        // The other buckets lack the changes after their version.
         let oldest = versions.iter().flatten().copied().min().unwrap_or(sets.version());
         for (version, set) in sets.changes_after(oldest) {
             let Some(has) = versions[usize::from(set.bucket())].filter(|has| *has < version) else { continue };
@@ -31,13 +35,14 @@ impl MemberLane {
                 self.resend.insert(set.id());
             }
         }
+
         self.baseline = if unknown.is_empty() { Baseline::Known } else { Baseline::NeedSets(unknown) };
     }
 
     /// Handles one page of the response to `SendMemberSets`.
     pub(in crate::server_session) fn sets(&mut self, page: Vec<(Arc<str>, Digest)>, last: bool, fleet: &Fleet) {
         // Ignore the response to an obsolete request.
-        let Baseline::AwaitingSets(buckets, current, _) = &mut self.baseline else { return };
+        let Baseline::AwaitingSets { buckets, current, .. } = &mut self.baseline else { return };
         for (name, digest) in page {
             let set = fleet.members().get(&name);
             if let Some(set) = set.filter(|set| set.gone().is_none()) {
