@@ -82,12 +82,25 @@ impl Sessions {
         if *self.lead.role.borrow() != Role::Leading {
             return Progress::Parked;
         }
+
         let name = convert::fleet_name(&agent.fleet);
         let Publisher { fleets, report, .. } = &self.publisher;
         // Not the root: an old ACK has the same one if the class was restored and deleted again.
         let latest = fleets.get(&name).map(|fleet| fleet.with(|fleet| fleet.version()));
         let applied = report.read(|report| report.proxies().fleets().get(&name)?.agents.get(&agent.pod)?.applied);
         if applied == latest { Progress::Acknowledged } else { Progress::Pending }
+    }
+
+    /// Handles an epoch that an agent has seen. The agents of tenants can raise the epoch only with a backoff.
+    fn epoch_reported(&self, agent: &AgentIdentity, reported: u64) {
+        if !self.is_tenant(agent) {
+            return self.raise_epoch(reported);
+        }
+
+        let allowed = self.tenant_raises.lock().report(reported, Instant::now());
+        if let Some(epoch) = allowed {
+            self.raise_epoch(epoch);
+        }
     }
 
     /// Raises the epoch above one that an agent has seen, persisting it first. The agent stays parked meanwhile.
@@ -109,6 +122,7 @@ impl Sessions {
                     if publisher.fleets.epoch() > reported {
                         return;
                     }
+
                     match counter.raise(reported) {
                         Ok(epoch) => {
                             tracing::warn!(reported, epoch, "raised the epoch above one reported by an agent");
@@ -157,6 +171,7 @@ impl MemberAckThrottle {
             self.deferred = Some(version);
             return None;
         }
+
         *self = MemberAckThrottle { next_us: now_us + MEMBER_ACK_INTERVAL_US, deferred: None };
         Some(version)
     }
@@ -169,16 +184,15 @@ impl SessionHandler for Sessions {
         if !self.is_member(agent) {
             return None;
         }
-        let name = convert::fleet_name(&agent.fleet);
-        let fleet = self.publisher.fleets.get(&name).or_else(|| self.publisher.fleets.unknown())?;
-        let agent = if agent.pod.is_empty() { &agent.uid } else { &agent.pod }.clone();
-        let timeline = self.timeline_of(&name);
-        let member_acks = Mutex::default();
-        Some(Welcome {
-            fleet,
-            name: agent.clone(),
-            context: SessionContext { fleet: name, agent, timeline, member_acks },
-        })
+
+        let fleet_name = convert::fleet_name(&agent.fleet);
+        let fleet = self.publisher.fleets.get(&fleet_name).or_else(|| self.publisher.fleets.unknown())?;
+
+        let name = if agent.pod.is_empty() { agent.uid.clone() } else { agent.pod.clone() };
+        let timeline = self.timeline_of(&fleet_name);
+        let context =
+            SessionContext { fleet: fleet_name, agent: name.clone(), timeline, member_acks: Mutex::default() };
+        Some(Welcome { fleet, name, context })
     }
 
     fn is_authorized(&self, agent: &AgentIdentity) -> bool {
@@ -206,8 +220,8 @@ impl SessionHandler for Sessions {
         if let Some(timeline) = timeline {
             timeline.event(session, name, &event);
         }
+
         let record = |event: AgentEvent| self.publisher.report.record(fleet, name, event);
-        let record_members = |member_version| record(AgentEvent::Members { member_version });
         match event {
             Event::Hello(facts) => {
                 record(AgentEvent::Hello {
@@ -220,29 +234,17 @@ impl SessionHandler for Sessions {
             }
             Event::HeartbeatReply { proxy_down } => {
                 let deferred = member_acks.lock().deferred.take();
-                deferred.into_iter().for_each(record_members);
+                if let Some(member_version) = deferred {
+                    record(AgentEvent::Members { member_version });
+                }
                 record(AgentEvent::HeartbeatReply { proxy_down });
             }
             Event::Traffic { applied, sample } => {
                 self.publisher.report.add_traffic_sample(fleet, (agent.uid.clone(), applied, sample));
             }
             Event::MembersStillRefused(sets) => record(AgentEvent::MembersStillRejected(sets)),
-            Event::EpochReported(epoch) if self.is_tenant(agent) => {
-                let allowed = self.tenant_raises.lock().report(epoch, Instant::now());
-                if let Some(epoch) = allowed {
-                    self.raise_epoch(epoch);
-                }
-            }
-            Event::EpochReported(epoch) => self.raise_epoch(epoch),
-            Event::EpochRejected(epoch) => {
-                tracing::error!(
-                    agent = name,
-                    fleet = %fleet,
-                    epoch,
-                    repeats = true,
-                    "agent reported an implausible epoch"
-                );
-            }
+            Event::EpochReported(epoch) => self.epoch_reported(agent, epoch),
+            Event::EpochRejected(epoch) => log_rejected_epoch(fleet, name, epoch),
             Event::Welcomed => record(AgentEvent::Welcomed { session }),
             // Only a metric counts these.
             Event::AwaitsPermit => {}
@@ -255,11 +257,13 @@ impl SessionHandler for Sessions {
             Event::Refused { version, code, message, transient, .. } => {
                 record(AgentEvent::Rejected(Rejection { version, code, message, transient }));
             }
-            Event::Overdue { version } => overdue(fleet, name, version),
+            Event::Overdue { version } => log_overdue(fleet, name, version),
             Event::MembersCurrent { member_version } => {
                 let latest = timeline.as_ref().map_or(0, |timeline| timeline.member_version());
                 let due = member_acks.lock().acknowledged(member_version, latest, self.publisher.report.now_us());
-                due.into_iter().for_each(record_members);
+                if let Some(member_version) = due {
+                    record(AgentEvent::Members { member_version });
+                }
             }
             Event::MembersRefused { set, message, .. } => record(AgentEvent::MembersRejected { set, message }),
             Event::Closed(close) => {
@@ -298,7 +302,11 @@ impl SessionHandler for Sessions {
     }
 }
 
-fn overdue(fleet: &FleetName, name: &str, version: Version) {
+fn log_rejected_epoch(fleet: &FleetName, name: &str, epoch: u64) {
+    tracing::error!(agent = name, fleet = %fleet, epoch, repeats = true, "agent reported an implausible epoch");
+}
+
+fn log_overdue(fleet: &FleetName, name: &str, version: Version) {
     tracing::warn!(
         agent = name,
         fleet = %fleet,

@@ -77,24 +77,22 @@ pub(super) fn change(change: ChangeRecord, namespace: &str) -> Option<ChangeReco
         let message = "changed; the details involve another namespace or the fleet".to_owned();
         Effect { kind: EffectKind::Changed, message, ..effect }
     });
+
     let mut effects: Vec<_> = own.collect();
     let omitted = if effects.len() == change.effects.len() { change.omitted } else { 0 };
     effects.dedup();
+
     if is_own {
         return Some(ChangeRecord { effects, omitted, fleets: Vec::new(), ..change });
     }
+    if effects.is_empty() {
+        return None;
+    }
+
     let ChangeRecord { time, age_ms, live_after_ms, .. } = change;
     let object = "an object outside the namespace".to_owned();
     let action = "changed".to_owned();
-    (!effects.is_empty()).then(|| ChangeRecord {
-        time,
-        age_ms,
-        live_after_ms,
-        object,
-        action,
-        effects,
-        ..ChangeRecord::default()
-    })
+    Some(ChangeRecord { time, age_ms, live_after_ms, object, action, effects, ..ChangeRecord::default() })
 }
 
 /// Removes the settings of other namespaces from a resource, and so its references to their policies, certificates and

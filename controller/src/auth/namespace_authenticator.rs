@@ -35,9 +35,11 @@ impl NamespaceAuthenticator {
     pub(crate) async fn authenticate(&self, token: &str) -> Result<String, Rejection> {
         let claims = bound_token::kubernetes_claims(token, SystemTime::now()).ok_or(Rejection::NotAuthenticated)?;
         let claimed = claims["namespace"].as_str().ok_or(Rejection::NotAuthenticated)?;
+
         // A tenant can create any number of ServiceAccounts, so the namespace takes the place of the pod.
-        let budget = self.keys.signed(token).then(|| (claimed.to_owned(), claimed.to_owned()));
+        let budget = if self.keys.signed(token) { Some((claimed.to_owned(), claimed.to_owned())) } else { None };
         self.limiter.lock().admit(&blake3::hash(token.as_bytes()), budget, Instant::now())?;
+
         let review = tokio::time::timeout(TIMEOUT, review(&self.client, token, TENANT_AUDIENCE)).await;
         let status = review.unwrap_or(Err(Rejection::Unavailable))?;
         Ok(bound_token::service_account(&status, TENANT_AUDIENCE)?.0.to_owned())

@@ -112,11 +112,14 @@ impl PodIndex {
         for RunningPod { namespace, name, workload, pod } in known.pods.values().flat_map(HashMap::values).flatten() {
             running.entry((&**namespace, workload.to_string())).or_default().insert(name.clone(), pod.clone());
         }
+
         let fleets = declared.fleets.iter().filter_map(|(fleet, declaration)| {
             let workload = declaration.consented_workload();
+            if workload.is_some() && !known.listed.iter().any(|scope| scope.covers(fleet)) {
+                return None;
+            }
             let pods = workload.and_then(|workload| running.get(&(&*fleet.namespace, workload.to_string())));
-            let is_known = workload.is_none() || known.listed.iter().any(|scope| scope.covers(fleet));
-            is_known.then(|| (fleet.clone(), (workload.cloned(), pods.cloned().unwrap_or_default())))
+            Some((fleet.clone(), (workload.cloned(), pods.cloned().unwrap_or_default())))
         });
         fleets.collect()
     }

@@ -34,8 +34,9 @@ pub(crate) async fn run(
         let now = Arc::clone(&declared.borrow_and_update());
         let scope = |fleet: &FleetName| match fleet.gateway() {
             None => PodScope::Namespace(fleet.namespace.to_string()),
+            Some(_) if namespaces.is_empty() => PodScope::Gateways(None),
             // With `--namespace`, the controller may lack the right to watch all namespaces.
-            Some(_) => PodScope::Gateways((!namespaces.is_empty()).then(|| fleet.namespace.to_string())),
+            Some(_) => PodScope::Gateways(Some(fleet.namespace.to_string())),
         };
         let wanted: BTreeSet<PodScope> = now.with_workload().map(scope).collect();
         watches.retain(|scope, _| {

@@ -20,21 +20,43 @@ const SUPERSEDED_BYTES_MAX: usize = 4 << 20;
 /// What an entry takes beside [`translate::Object::size`].
 const ENTRY_BYTES: usize = 1 << 10;
 
-/// A namespace, which is empty for cluster-scoped objects, and whether the queue is that of its EndpointSlices. They do
-/// not wait for other kinds, because the addresses of an old slice pass to the pods of other namespaces.
-type QueueKey = (String, bool);
+/// How the source learned of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FoundBy {
+    Watch,
+    List,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueKey {
+    /// Empty for cluster-scoped objects.
+    namespace: String,
+    /// EndpointSlices do not wait for other kinds, because the addresses of an old slice pass to the pods of other
+    /// namespaces.
+    is_for_slices: bool,
+}
 
 fn queue_key(id: Option<&ObjectId>) -> QueueKey {
-    id.map(|id| (id.key().namespace.to_string(), id.kind() == ObjectKind::EndpointSlice)).unwrap_or_default()
+    let Some(id) = id else { return QueueKey::default() };
+    QueueKey { namespace: id.key().namespace.to_string(), is_for_slices: id.kind() == ObjectKind::EndpointSlice }
 }
 
 #[derive(Debug)]
 struct Entry {
     change: Change,
     seen: Seen,
-    is_listed: bool,
+    found_by: FoundBy,
     /// What the entry adds to [`Queue::superseded_bytes`].
     superseded_bytes: usize,
+}
+
+impl Entry {
+    fn size(&self) -> usize {
+        match &self.change {
+            Change::Put(object) => ENTRY_BYTES + object.size(),
+            _ => ENTRY_BYTES,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +68,38 @@ struct Queue {
     superseded_bytes: usize,
     /// The virtual time at which its next step starts.
     used: Duration,
+}
+
+impl Queue {
+    /// Moves changes to `step` until that is full, and returns their work. `step_work` is the work that it already has.
+    fn fill(&mut self, step: &mut Step, step_work: u64, work: impl Fn(&Change) -> u64) -> u64 {
+        let mut total = step_work;
+        let mut is_in_list = false;
+        while let Some(next) = self.entries.first_entry() {
+            // The first change of a step always fits, however large it is.
+            let added = work(&next.get().change).max(1);
+            let fits = total == 0 || total + added <= STEP_WORK_MAX;
+            let is_listed = next.get().found_by == FoundBy::List;
+            let continues_list = is_in_list && is_listed;
+            if !fits && !continues_list {
+                break;
+            }
+            total += added;
+            is_in_list = is_listed;
+
+            let (sequence, Entry { change, seen, superseded_bytes, .. }) = next.remove_entry();
+            self.superseded_bytes -= superseded_bytes;
+            if let Some(id) = change.object_id()
+                && self.newest.get(&id) == Some(&sequence)
+            {
+                self.newest.remove(&id);
+            }
+
+            step.seen = Some(step.seen.map_or(seen, |oldest| oldest.with(seen)));
+            step.changes.push(change);
+        }
+        total - step_work
+    }
 }
 
 /// Changes to translate and publish together.
@@ -68,17 +122,19 @@ pub(super) struct FairQueue {
 }
 
 impl FairQueue {
-    /// Adds a change. Consecutive changes of a queue that are `is_listed` stay in one step, because a list does not
+    /// Adds a change. Consecutive changes of a queue that a list found stay in one step, because a list does not
     /// tell in which order they were made.
-    pub(super) fn push(&mut self, change: Change, seen: Seen, is_listed: bool) {
+    pub(super) fn push(&mut self, change: Change, seen: Seen, found_by: FoundBy) {
         let id = change.object_id();
         let queue = self.queues.entry(queue_key(id.as_ref())).or_default();
+        // A queue gets no credit for the time in which it had nothing to do.
         queue.used = queue.used.max(self.now);
-        if let Some(previous) = id.as_ref().and_then(|id| queue.entries.get_mut(queue.newest.get(id)?)) {
-            let mut bytes = ENTRY_BYTES;
-            if let Change::Put(old) = &previous.change {
-                bytes += old.size();
-            }
+
+        if let Some(id) = &id
+            && let Some(sequence) = queue.newest.get(id)
+            && let Some(previous) = queue.entries.get_mut(sequence)
+        {
+            let bytes = previous.size();
             if queue.superseded_bytes + bytes > SUPERSEDED_BYTES_MAX {
                 previous.change = change;
                 return;
@@ -86,46 +142,35 @@ impl FairQueue {
             previous.superseded_bytes = bytes;
             queue.superseded_bytes += bytes;
         }
-        queue.newest.extend(id.map(|id| (id, self.next_sequence)));
-        queue.entries.insert(self.next_sequence, Entry { change, seen, is_listed, superseded_bytes: 0 });
+
+        if let Some(id) = id {
+            queue.newest.insert(id, self.next_sequence);
+        }
+        queue.entries.insert(self.next_sequence, Entry { change, seen, found_by, superseded_bytes: 0 });
         self.next_sequence += 1;
     }
 
     /// Removes the changes of the next step. `work` estimates one change. Call [`FairQueue::charge`] afterwards.
     pub(super) fn take(&mut self, work: impl Fn(&Change) -> u64) -> Step {
-        let mut step = Step::default();
-        let waiting = self.queues.iter_mut().filter(|(_, queue)| !queue.entries.is_empty());
-        let mut waiting: Vec<_> = waiting.collect();
+        // The least used time goes first, and then the oldest change.
+        let mut waiting: Vec<_> = self.queues.iter_mut().filter(|(_, queue)| !queue.entries.is_empty()).collect();
         waiting.sort_by_cached_key(|(_, queue)| (queue.used, queue.entries.keys().next().copied()));
         let Some((_, first)) = waiting.first() else {
             // The time that a namespace has used counts only until the pipeline is idle.
             self.queues.clear();
-            return step;
+            return Step::default();
         };
         self.now = first.used;
-        let mut total = 0;
+
+        let mut step = Step::default();
+        let mut step_work = 0;
         for (key, queue) in waiting.into_iter().take_while(|(_, queue)| queue.used <= self.now + TOLERANCE) {
-            let before = total;
-            let mut is_in_list = false;
-            while let Some(next) = queue.entries.first_entry() {
-                let added = work(&next.get().change).max(1);
-                if total > 0 && total + added > STEP_WORK_MAX && !(is_in_list && next.get().is_listed) {
-                    break;
-                }
-                total += added;
-                let (sequence, Entry { change, seen, is_listed, superseded_bytes }) = next.remove_entry();
-                is_in_list = is_listed;
-                queue.superseded_bytes -= superseded_bytes;
-                if let Some(id) = change.object_id()
-                    && queue.newest.get(&id) == Some(&sequence)
-                {
-                    queue.newest.remove(&id);
-                }
-                step.seen = Some(step.seen.map_or(seen, |oldest| oldest.with(seen)));
-                step.changes.push(change);
-            }
-            self.served.push((key.clone(), total - before));
-            if !queue.entries.is_empty() {
+            let added = queue.fill(&mut step, step_work, &work);
+            step_work += added;
+            self.served.push((key.clone(), added));
+
+            let is_step_full = !queue.entries.is_empty();
+            if is_step_full {
                 break;
             }
         }
@@ -138,6 +183,8 @@ impl FairQueue {
         for (key, work) in self.served.drain(..) {
             self.queues.entry(key).or_default().used += time.mul_f64(work as f64 / total as f64);
         }
+
+        // An empty queue is kept only to remember the time that it has used.
         self.queues.retain(|_, queue| !queue.entries.is_empty() || queue.used > self.now);
     }
 
@@ -188,7 +235,7 @@ mod tests {
     }
 
     fn add(queue: &mut FairQueue, changes: impl IntoIterator<Item = Change>) {
-        changes.into_iter().for_each(|change| queue.push(change, Seen::at(Instant::now()), false));
+        changes.into_iter().for_each(|change| queue.push(change, Seen::at(Instant::now()), FoundBy::Watch));
     }
 
     fn many(namespace: &str, count: usize) -> impl Iterator<Item = Change> {
@@ -260,7 +307,7 @@ mod tests {
     #[test]
     fn a_list_is_not_split_within_a_namespace() {
         let mut queue = FairQueue::default();
-        many("a", 3).for_each(|change| queue.push(change, Seen::at(Instant::now()), true));
+        many("a", 3).for_each(|change| queue.push(change, Seen::at(Instant::now()), FoundBy::List));
         add(&mut queue, [delete("Ingress", "a", "event")]);
         assert_eq!(run(&mut queue, STEP_WORK_MAX, LONG), ["a/0", "a/1", "a/2"]);
     }
@@ -284,8 +331,8 @@ mod tests {
     fn a_position_is_passed_with_the_changes_before_it_and_a_step_is_as_old_as_its_oldest_change() {
         let mut queue = FairQueue::default();
         let first = Instant::now();
-        queue.push(delete("Ingress", "a", "x"), Seen::at(first), false);
-        queue.push(delete("Ingress", "b", "x"), Seen::at(first + LONG), false);
+        queue.push(delete("Ingress", "a", "x"), Seen::at(first), FoundBy::Watch);
+        queue.push(delete("Ingress", "b", "x"), Seen::at(first + LONG), FoundBy::Watch);
         let position = queue.position();
         add(&mut queue, many("b", 2));
         let id = ObjectId::new(ObjectKind::Ingress, NamespacedName::new("b", "x"));

@@ -104,9 +104,13 @@ impl Report {
             addresses: Vec::new(),
             is_waiting: false,
         };
+
         match &gateway.status {
             GatewayStatus::Class { .. } => {}
-            GatewayStatus::RoutePolicy(targets) => self.add_targets(&mut status, object, targets, context),
+            GatewayStatus::RoutePolicy(targets) => {
+                self.add_targets(&mut status, object, targets);
+                self.add_readiness(&mut status, object, context);
+            }
             GatewayStatus::Gateway { listeners, addresses, .. } => {
                 self.add_listeners(&mut status, draft, listeners, addresses, context);
             }
@@ -118,6 +122,7 @@ impl Report {
         Some(status)
     }
 
+    /// Adds the parents of a route, or the ancestors of a policy other than a RoutePolicy.
     fn add_parents<'a>(
         &self,
         status: &mut CompleteStatus<'a>,
@@ -129,9 +134,9 @@ impl Report {
         let written = || ["parents", "ancestors"].into_iter().flat_map(|field| list(&context.written[field]));
         let names_laggards = context.names_laggards || written().any(|it| has(it, APPLIED, "False", status.generation));
         let was_live = written().any(|it| has(it, LIVE, "True", status.generation));
+
         let mut is_live = object.kind().is_route() && self.is_fully_served(object);
         for parent in parents {
-            let mut conditions = parent.conditions.to_vec();
             // A refused object has only claims, and its conditions already give the reason.
             let fleet = if draft.served != Served::Refused && !parent.resources.is_empty() {
                 parent.fleet.as_ref()
@@ -141,28 +146,26 @@ impl Report {
             let not_applied = fleet.and_then(|fleet| {
                 self.not_applied(fleet, &parent.resources, Some(object), context.desired, context.now_us)
             });
+
             status.is_waiting |= not_applied.is_some();
             is_live &= match &not_applied {
                 None => fleet.is_some(),
                 Some(NotApplied::NotLive(_) | NotApplied::Rejected(_)) => false,
                 Some(NotApplied::NoProxy(_) | NotApplied::Down(_) | NotApplied::Lagging(_)) => was_live,
             };
+
+            let mut conditions = parent.conditions.to_vec();
             conditions.extend(not_applied.and_then(|why| applied(why, names_laggards)));
             status.parents.push((parent, conditions));
         }
+
         if is_live && let Some((_, conditions)) = status.parents.first_mut() {
             conditions.push(Condition::new(LIVE, true, "Live", "all ready proxies acknowledged this generation"));
         }
     }
 
-    /// Adds the ancestors and the readiness of a RoutePolicy.
-    fn add_targets<'a>(
-        &self,
-        status: &mut CompleteStatus<'a>,
-        policy: &ObjectId,
-        targets: &'a [ParentDraft],
-        context: &StatusContext<'_>,
-    ) {
+    /// Adds the ancestors of a RoutePolicy.
+    fn add_targets<'a>(&self, status: &mut CompleteStatus<'a>, policy: &ObjectId, targets: &'a [ParentDraft]) {
         for target in targets {
             let Some(kind) = target.reference.kind.as_deref().and_then(ObjectKind::parse) else { continue };
             let id = ObjectId::new(kind, NamespacedName::new(&policy.key().namespace, &target.reference.name));
@@ -171,28 +174,35 @@ impl Report {
                 status.parents.push((target, target.conditions.to_vec()));
             }
         }
+    }
+
+    /// Adds the readiness of a RoutePolicy.
+    fn add_readiness(&self, status: &mut CompleteStatus<'_>, policy: &ObjectId, context: &StatusContext<'_>) {
         let failed = |kind| status.conditions.iter().find(|condition| condition.kind == kind && !condition.status);
-        let conditions = match (failed("ResolvedRefs"), failed("Accepted")) {
-            // A Secret or a target may be applied after the policy.
-            (Some(unresolved), accepted) if accepted.is_none_or(|it| it.message == unresolved.message) => {
-                readiness::reconciling(unresolved.reason, &unresolved.message)
-            }
-            (_, Some(invalid)) => readiness::stalled(invalid.reason, &invalid.message),
-            _ if has(context.written, readiness::READY, "True", status.generation)
+        let not_accepted = failed("Accepted");
+        let is_in_effect = || {
+            has(context.written, readiness::READY, "True", status.generation)
                 || self.fleets_needed_by(policy).is_empty()
-                || self.live_for_ms(policy, context.desired, context.now_us).is_some() =>
-            {
-                readiness::ready("the policy is in effect wherever it is used")
-            }
-            _ => {
-                status.is_waiting = true;
-                readiness::reconciling("Applying", "not all proxies have acknowledged this generation")
-            }
+                || self.live_for_ms(policy, context.desired, context.now_us).is_some()
+        };
+
+        let conditions = if let Some(unresolved) = failed("ResolvedRefs")
+            && not_accepted.is_none_or(|it| it.message == unresolved.message)
+        {
+            // A Secret or a target may be applied after the policy.
+            readiness::reconciling(unresolved.reason, &unresolved.message)
+        } else if let Some(invalid) = not_accepted {
+            readiness::stalled(invalid.reason, &invalid.message)
+        } else if is_in_effect() {
+            readiness::ready("the policy is in effect wherever it is used")
+        } else {
+            status.is_waiting = true;
+            readiness::reconciling("Applying", "not all proxies have acknowledged this generation")
         };
         status.conditions.extend(conditions);
     }
 
-    /// `wanted` are the addresses that the spec asks for.
+    /// Completes the status of a Gateway or ListenerSet. `wanted` are the addresses that the spec asks for.
     fn add_listeners<'a>(
         &self,
         status: &mut CompleteStatus<'a>,
@@ -202,16 +212,9 @@ impl Report {
         &StatusContext { desired, now_us, written, names_laggards }: &StatusContext<'_>,
     ) {
         let generation = status.generation;
+        let no_address = self.add_addresses(status, draft, wanted).err();
+
         let fleet = draft.fleets.first();
-        let addresses = self.gateway_addresses(fleet);
-        if !is_false(&draft.conditions, "Accepted") {
-            let addresses = addresses.iter().flatten().filter(|it| wanted.is_empty() || wanted.contains(it));
-            status.addresses = addresses.cloned().collect();
-        }
-        let no_address = status.addresses.is_empty().then(|| match addresses {
-            Ok(has) => format!("the fleet has {}, but none of the addresses in spec.addresses", has.join(", ")),
-            Err(why) => why,
-        });
         let not_provisioned = fleet.and_then(|fleet| self.not_provisioned(&fleet.gateway()?));
         let not_applied = |resources: &[_]| match (fleet, not_provisioned) {
             (None, _) => Some(NotApplied::NoProxy("the GatewayClass has no fleet".to_owned())),
@@ -220,10 +223,13 @@ impl Report {
             (_, Some(NotProvisioned::Pending)) => Some(NotApplied::NoProxy(APPLYING.to_owned())),
             (_, Some(NotProvisioned::Failed(why))) => Some(NotApplied::NoProxy(why.to_owned())),
         };
+
         // A Gateway that has other addresses may have moved to another fleet.
         let has_moved =
             list(&written["addresses"]).iter().any(|it| status.addresses.iter().all(|our| it["value"] != *our));
         let was_programmed = |holder: &Value| !has_moved && has(holder, PROGRAMMED, "True", generation);
+
+        // `Programmed` of each listener, unless translation has already set it to false.
         let mut resources = Vec::new();
         for listener in listeners {
             let mut conditions = listener.conditions.clone();
@@ -237,26 +243,42 @@ impl Report {
             }
             status.listeners.push((listener, conditions));
         }
+
+        // `Programmed` of the object itself, from the resources of those listeners.
         if is_false(&draft.conditions, PROGRAMMED) {
             return;
         }
         let not_applied = not_applied(&resources);
         status.is_waiting = not_applied.is_some();
         let is_gateway = matches!(status.draft, GatewayStatus::Gateway { .. });
-        status.conditions.push(match (not_provisioned, no_address) {
-            _ if listeners.iter().all(|it| is_false(&it.conditions, PROGRAMMED)) => {
-                Condition::new(PROGRAMMED, false, "Invalid", "no listener is valid; see status.listeners")
-            }
-            (Some(NotProvisioned::Failed(why)), _) if is_gateway => {
-                Condition::new(PROGRAMMED, false, "NoResources", why.to_owned())
-            }
-            (_, Some(why)) => {
-                Condition::new(PROGRAMMED, false, if is_gateway { "AddressNotAssigned" } else { "Pending" }, why)
-            }
-            (_, None) => programmed(not_applied.as_ref(), was_programmed(written)),
-        });
+        let condition = if listeners.iter().all(|it| is_false(&it.conditions, PROGRAMMED)) {
+            Condition::new(PROGRAMMED, false, "Invalid", "no listener is valid; see status.listeners")
+        } else if is_gateway && let Some(NotProvisioned::Failed(why)) = not_provisioned {
+            Condition::new(PROGRAMMED, false, "NoResources", why.to_owned())
+        } else if let Some(why) = no_address {
+            let reason = if is_gateway { "AddressNotAssigned" } else { "Pending" };
+            Condition::new(PROGRAMMED, false, reason, why)
+        } else {
+            programmed(not_applied.as_ref(), was_programmed(written))
+        };
+        status.conditions.push(condition);
+
         let names_laggards = names_laggards || has(written, APPLIED, "False", generation);
         status.conditions.extend(not_applied.and_then(|why| applied(why, names_laggards)));
+    }
+
+    /// Adds the fleet's addresses to an accepted object, limited to `wanted` unless that is empty. The error says why
+    /// the object has no address.
+    fn add_addresses(&self, status: &mut CompleteStatus<'_>, draft: &Draft, wanted: &[String]) -> Result<(), String> {
+        let of_fleet = self.gateway_addresses(draft.fleets.first())?;
+        if !is_false(&draft.conditions, "Accepted") {
+            status.addresses = of_fleet.iter().filter(|it| wanted.is_empty() || wanted.contains(it)).cloned().collect();
+        }
+
+        if status.addresses.is_empty() {
+            return Err(format!("the fleet has {}, but none of the addresses in spec.addresses", of_fleet.join(", ")));
+        }
+        Ok(())
     }
 
     /// Returns the addresses that a fleet gives to Gateways, or why it has none.

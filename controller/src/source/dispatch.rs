@@ -108,10 +108,15 @@ impl Source {
         match self {
             Source::Directory(directory, _, retention) => {
                 let ids = retention.review(engine, changed, references);
-                (!ids.is_empty()).then(|| directory.reload(&ids, Instant::now()).into())
+                if ids.is_empty() {
+                    return None;
+                }
+                Some(directory.reload(&ids, Instant::now()).into())
             }
             Source::Cluster(cluster) => {
-                cluster.retention.review(engine, changed, references).iter().for_each(|id| cluster.reload(id));
+                for id in &cluster.retention.review(engine, changed, references) {
+                    cluster.reload(id);
+                }
                 None
             }
         }

@@ -41,6 +41,13 @@ const MAX_CHUNK_US: u64 = SECOND / 4;
 
 type Completion = (Key, Write, Result<String, WriteError>);
 
+/// Whether more dirty objects may be ready for a check, so that a step must not wait.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MoreWork {
+    Yes,
+    No,
+}
+
 /// The I/O loop around a [`Queue`]. Dropping it cancels its in-flight requests.
 pub(super) struct Driver<'a> {
     writer: &'a Writer,
@@ -63,15 +70,13 @@ impl<'a> Driver<'a> {
     pub(super) fn new(writer: &'a Writer, limits: Limits) -> Driver<'a> {
         let mut connections = writer.connections.clone();
         connections.reconnect();
-        let queue = Queue::new(limits);
-        let plan = Plan::default();
-        let requests = JoinSet::new();
+
         Driver {
             writer,
             connections,
-            queue,
-            plan,
-            requests,
+            queue: Queue::new(limits),
+            plan: Plan::default(),
+            requests: JoinSet::new(),
             rate: None,
             depth: 0,
             budget: Bucket::default(),
@@ -83,22 +88,25 @@ impl<'a> Driver<'a> {
     pub(super) async fn fleets(mut self) -> Infallible {
         let mut revision = self.writer.report.subscribe();
         revision.mark_changed();
+
         let mut sweep_us = 0;
         loop {
             let mut touched = Vec::new();
             if revision.borrow_and_update().has_changed() {
                 touched = self.plan.set_fleets(self.writer.report.read(Report::proxy_fleets), Timestamp::now());
             }
+
             // Another client may have overwritten the status.
             if self.writer.report.now_us() >= sweep_us {
                 sweep_us = self.writer.report.now_us() + SECOND;
                 self.plan.confirm_fleets(Timestamp::now());
                 touched = self.plan.fleets.keys().cloned().collect();
             }
+
             for fleet in touched {
                 self.check(&(fleet, Part::Status));
             }
-            self.step(false, pending()).await;
+            self.step(MoreWork::No, pending()).await;
         }
     }
 
@@ -107,10 +115,12 @@ impl<'a> Driver<'a> {
         let report = &self.writer.report;
         report.update(|report| report.track_dirty(WriteQueue::Parents));
         let mut changes = report.subscribe();
+
         let mut seen = 0;
         let mut wake_at_us = 0;
         loop {
-            let has_more = self.check_dirty(WriteQueue::Parents);
+            let more_work = self.check_dirty(WriteQueue::Parents);
+
             changes.mark_unchanged();
             let revision = report.read(|report| report.agent_revision());
             let now_us = report.now_us();
@@ -118,6 +128,7 @@ impl<'a> Driver<'a> {
                 seen = revision;
                 wake_at_us = now_us + self.queue.wake_waiting(now_us) * WAKE_PAUSE_US;
             }
+
             // Otherwise no push wakes this task.
             let is_waiting = self.queue.has_waiting();
             let acknowledged = async {
@@ -126,7 +137,7 @@ impl<'a> Driver<'a> {
                 }
                 tokio::time::sleep(Duration::from_micros(wake_at_us.saturating_sub(now_us))).await;
             };
-            self.step(has_more, acknowledged).await;
+            self.step(more_work, acknowledged).await;
         }
     }
 
@@ -135,8 +146,8 @@ impl<'a> Driver<'a> {
         self.rate = Some(AdaptiveRate::new(rate));
         self.writer.report.update(|report| report.track_dirty(WriteQueue::Routes));
         loop {
-            let has_more = self.check_dirty(WriteQueue::Routes);
-            self.step(has_more, pending()).await;
+            let more_work = self.check_dirty(WriteQueue::Routes);
+            self.step(more_work, pending()).await;
         }
     }
 
@@ -149,14 +160,14 @@ impl<'a> Driver<'a> {
         }
         report.update(|report| report.track_dirty(WriteQueue::Events));
         loop {
-            let has_more = self.check_dirty(WriteQueue::Events);
-            self.step(has_more, pending()).await;
+            let more_work = self.check_dirty(WriteQueue::Events);
+            self.step(more_work, pending()).await;
         }
     }
 
     /// Checks some objects that have changed, and some of the kinds that are dirty as a whole. Returns whether more are
     /// ready.
-    fn check_dirty(&mut self, queue: WriteQueue) -> bool {
+    fn check_dirty(&mut self, queue: WriteQueue) -> MoreWork {
         let part = if queue == WriteQueue::Events { Part::Events } else { Part::Status };
         let key = |object| (object, part);
         let (changed, unchanged) = self.writer.report.update(|report| {
@@ -172,7 +183,8 @@ impl<'a> Driver<'a> {
             self.check(key);
         }
         self.check_unchanged(&unchanged);
-        changed.len() == CHUNK || unchanged.len() == CHUNK
+
+        if changed.len() == CHUNK || unchanged.len() == CHUNK { MoreWork::Yes } else { MoreWork::No }
     }
 
     /// Checks objects, and takes the time from the budget.
@@ -187,31 +199,43 @@ impl<'a> Driver<'a> {
     }
 
     /// Sends due writes, then waits for a response, a timer, the next tick or `wake`, unless more work is ready.
-    async fn step(&mut self, has_more: bool, wake: impl Future<Output = ()>) {
+    async fn step(&mut self, more_work: MoreWork, wake: impl Future<Output = ()>) {
         let report = &self.writer.report;
         let due: Vec<_> = from_fn(|| self.queue.due(report.now_us())).take(self.unchanged_limit).collect();
         self.check_unchanged(&due);
 
-        for _ in 0..CHUNK {
-            let may_send = self.requests.len() < MAX_IN_FLIGHT && self.writer.term.holds();
-            let Some(key) = may_send.then(|| self.queue.pop_ready(report.now_us())).flatten() else { break };
-            match self.action(&key) {
-                Action::Write(write) => self.send(key, write),
-                action => self.queue.schedule(&key, &action, report.now_us()),
-            }
-        }
+        self.send_ready();
         self.report_depth(self.queue.depth());
+
         // Timers of many keys are handled together, at the cost of some precision.
         let timer = self.queue.next_timer().map(|at| Duration::from_micros(at.saturating_sub(report.now_us())));
         let pause = timer.map_or(TICK, |timer| timer.clamp(TICK / 4, TICK));
         tokio::select! {
             biased;
             Some(Ok(response)) = self.requests.join_next() => self.handle_response(response),
-            () = tokio::task::yield_now(), if has_more || due.len() == CHUNK => {}
+            () = tokio::task::yield_now(), if more_work == MoreWork::Yes || due.len() == CHUNK => {}
             () = tokio::time::sleep(pause) => {}
             () = wake => {}
         }
+
         self.unchanged_limit = if report.now_us() < self.budget.token_at(CHECK_TIME) { 0 } else { CHUNK };
+    }
+
+    /// Sends the writes whose turn it is, while this replica leads.
+    fn send_ready(&mut self) {
+        let report = &self.writer.report;
+        for _ in 0..CHUNK {
+            if self.requests.len() >= MAX_IN_FLIGHT || !self.writer.term.holds() {
+                break;
+            }
+            let Some(key) = self.queue.pop_ready(report.now_us()) else { break };
+
+            // The queue holds only keys, so the write is computed from the latest state.
+            match self.action(&key) {
+                Action::Write(write) => self.send(key, write),
+                action => self.queue.schedule(&key, &action, report.now_us()),
+            }
+        }
     }
 
     /// Locks the report for one key at a time.
@@ -220,6 +244,7 @@ impl<'a> Driver<'a> {
         let now_us = report.now_us();
         let time = Timestamp::now();
         let awaited_us = self.queue.awaited_us(key, now_us);
+
         report.read(|report| {
             let snapshot = Snapshot { report, desired: fleets, controller, field_manager, now_us, time, awaited_us };
             // A panic on one tenant's object must not stop the replica.
@@ -237,6 +262,7 @@ impl<'a> Driver<'a> {
 
     fn send(&mut self, key: Key, write: Write) {
         self.queue.sent(&key, self.writer.report.now_us());
+
         let client = self.connections.client().clone();
         let instance = Arc::clone(&self.writer.instance);
         let field_manager = Arc::clone(&self.writer.field_manager);
@@ -253,6 +279,7 @@ impl<'a> Driver<'a> {
         let metrics = &self.writer.metrics;
         let kind = if key.1 == Part::Events { "Event" } else { key.0.kind().as_str() };
         metrics.count(kind, response.as_ref().map_or_else(WriteError::as_str, |_| "written"));
+
         match (&write, &response) {
             (Write::Status(old, patch), _) => {
                 let new = response.as_ref().ok().and_then(|json| Stored::read(&old.api_version, json));
@@ -263,6 +290,7 @@ impl<'a> Driver<'a> {
             }
             (Write::Event(..), Err(_)) => {}
         }
+
         match (&mut self.rate, &response) {
             (Some(rate), Ok(_)) => self.queue.set_rate(rate.written()),
             (Some(rate), Err(WriteError::Busy { .. } | WriteError::NoResponse(_))) => {
@@ -270,6 +298,7 @@ impl<'a> Driver<'a> {
             }
             _ => {}
         }
+
         match response {
             Ok(_) => metrics.lag(Duration::from_micros(self.queue.written(&key, now_us))),
             Err(error) => self.failed(&key, kind, &error, now_us),
@@ -337,10 +366,10 @@ mod tests {
         let pause_and_resume = async {
             while driver.unchanged_limit > 0 {
                 driver.check_unchanged(&keys);
-                driver.step(true, pending()).await;
+                driver.step(MoreWork::Yes, pending()).await;
             }
             while driver.unchanged_limit == 0 {
-                driver.step(false, pending()).await;
+                driver.step(MoreWork::No, pending()).await;
             }
         };
         assert!(testkit::within(Duration::from_secs(60), pause_and_resume).await.is_some());

@@ -136,6 +136,25 @@ struct Entry {
     awaited_since: Option<u64>,
 }
 
+impl Entry {
+    /// Returns when the key may be written, must be polled, or can be forgotten.
+    fn next_check<T>(&mut self, action: &Action<T>, rate: Rate, now: u64) -> u64 {
+        match action {
+            Action::Write(_) => self.bucket.token_at(rate).max(self.retry_at),
+            // The interval grows with the time that the key has waited.
+            Action::Later => {
+                let awaited_us = now - *self.awaited_since.get_or_insert(now);
+                now + (awaited_us / 2).clamp(POLL_INTERVAL_US.0, POLL_INTERVAL_US.1)
+            }
+            // Keep the entry until its token bucket has refilled.
+            Action::Nothing => {
+                self.awaited_since = None;
+                self.bucket.full_at
+            }
+        }
+    }
+}
+
 /// A fair, rate-limited work queue without I/O.
 #[derive(Debug)]
 pub(super) struct Queue {
@@ -192,27 +211,22 @@ impl Queue {
         let entry = self.entries.entry(key.clone()).or_default();
         let namespace = &key.0.key().namespace;
         let is_stale = matches!(action, Action::Write(_));
+
+        // Take the key out of its slot, unless it is being written or can keep its turn.
         match entry.slot {
             Slot::InFlight => return,
             Slot::Ready(_) if is_stale => return,
-            Slot::Ready(ticket) => drop(self.ready.remove(&(namespace.as_str().into(), ticket))),
+            Slot::Ready(ticket) => {
+                self.ready.remove(&(namespace.as_str().into(), ticket));
+            }
             Slot::Timer(at) => self.timers.remove(at, key),
             Slot::Checking => {}
         }
+
         self.depth = self.depth + usize::from(is_stale) - usize::from(entry.stale_since.is_some());
-        entry.stale_since = is_stale.then(|| entry.stale_since.unwrap_or(now));
-        let at = match action {
-            Action::Write(_) => entry.bucket.token_at(self.limits.each).max(entry.retry_at),
-            Action::Later => {
-                now + ((now - *entry.awaited_since.get_or_insert(now)) / 2)
-                    .clamp(POLL_INTERVAL_US.0, POLL_INTERVAL_US.1)
-            }
-            // Keep the entry until its token bucket has refilled.
-            Action::Nothing => {
-                entry.awaited_since = None;
-                entry.bucket.full_at
-            }
-        };
+        entry.stale_since = if is_stale { entry.stale_since.or(Some(now)) } else { None };
+
+        let at = entry.next_check(action, self.limits.each, now);
         if at > now {
             entry.slot = Slot::Timer(at);
             let is_background = matches!(action, Action::Later) && at - now == POLL_INTERVAL_US.1;
@@ -231,7 +245,9 @@ impl Queue {
     pub(super) fn wake_waiting(&mut self, now: u64) -> u64 {
         let mut woken = 0;
         for (key, entry) in self.entries.iter_mut().filter(|(_, it)| it.awaited_since.is_some()) {
-            if let (Slot::Timer(at), None) = (entry.slot, entry.stale_since) {
+            if let Slot::Timer(at) = entry.slot
+                && entry.stale_since.is_none()
+            {
                 // An overdue key keeps its turn.
                 let due = at.min(now);
                 self.timers.remove(at, key);
@@ -270,11 +286,14 @@ impl Queue {
         if now < self.bucket.token_at(self.limits.all).max(self.paused_until) {
             return None;
         }
+
+        // The turn goes to the next namespace. After the last one, a new round starts.
         let later = self.ready.range((Bound::Excluded((self.served.clone(), u64::MAX)), Bound::Unbounded)).next();
         let (oldest, _) = later.or(self.ready.first_key_value())?;
         if later.is_none() {
             self.takes_newest = !self.takes_newest;
         }
+
         let (newest, _) = self.ready.range(..=(oldest.0.clone(), u64::MAX)).next_back()?;
         let slot = if self.takes_newest { newest.clone() } else { oldest.clone() };
         let key = self.ready.remove(&slot)?;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use translate::objects::NO_TIME;
 
 use super::Worker;
-use super::intake::FoundBy;
+use crate::pipeline::fair_queue::FoundBy;
 use crate::pipeline::handle::{Command, DebugView};
 use crate::pipeline::safeguards::StoredState;
 use crate::source::Seen;

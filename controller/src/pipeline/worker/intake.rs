@@ -8,6 +8,7 @@ use manifests::FileFinding;
 use translate::{Change, ObjectId};
 
 use super::Worker;
+use crate::pipeline::fair_queue::FoundBy;
 use crate::report::history::parse_object;
 use crate::source::cluster::Stored;
 use crate::source::{Batch, Seen, Source};
@@ -20,13 +21,6 @@ pub(super) struct Intake {
     pub(super) seen: Seen,
     /// See [`Batch::stored`].
     pub(super) stored: Vec<(ObjectId, Option<Arc<Stored>>)>,
-}
-
-/// How the source learned of a change.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FoundBy {
-    Watch,
-    List,
 }
 
 impl Worker {
@@ -69,7 +63,7 @@ impl Worker {
         }
 
         for change in changes {
-            self.pending.backlog.push(change, seen, found_by == FoundBy::List);
+            self.pending.backlog.push(change, seen, found_by);
         }
         Vec::new()
     }

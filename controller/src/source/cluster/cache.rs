@@ -34,7 +34,10 @@ impl Watched for Object {
     type Change = Change;
 
     fn change(kind: &str, key: &NamespacedName, _: Option<&Arc<Object>>, new: Option<&Arc<Object>>) -> Change {
-        new.cloned().map_or_else(|| Change::Delete(reference(kind, key)), Change::Put)
+        match new {
+            Some(object) => Change::Put(Arc::clone(object)),
+            None => Change::Delete(reference(kind, key)),
+        }
     }
 
     fn translation_input(object: &Arc<Object>) -> Option<Arc<Object>> {
@@ -92,6 +95,23 @@ struct Cached<T> {
     /// The parse error of the current version.
     error: Option<Box<str>>,
     stored: Option<Arc<Stored>>,
+}
+
+impl<T: Watched> Cached<T> {
+    /// Returns the object that stays in effect when the next version, which has `uid`, is invalid.
+    fn last_valid(&self, uid: &Uid) -> Option<Arc<T>> {
+        // A recreated object does not inherit its predecessor's last valid version.
+        if self.uid != *uid {
+            return None;
+        }
+
+        // The addresses of an old EndpointSlice pass to the pods of other namespaces.
+        let last = self.object.as_ref()?;
+        if T::translation_input(last).is_some_and(|object| object.kind() == ObjectKind::EndpointSlice) {
+            return None;
+        }
+        Some(Arc::clone(last))
+    }
 }
 
 /// The objects of one kind, or of one kind in one namespace.
@@ -197,24 +217,21 @@ impl<T: Watched> Cache<T> {
 
     /// Applies an `ADDED` or `MODIFIED` event unless it is stale.
     pub fn put(&mut self, item: Item<T>) {
-        let known = match self.entries.get(&item.key) {
-            Some(cached) => !item.version.supersedes(&cached.version),
-            None => {
-                let covered = |by: &Version| matches!(by, Version::Number(_)) && !item.version.supersedes(by);
-                covered(&self.floor) || self.tombstones.get(&item.key).is_some_and(covered)
-            }
-        };
-        if known {
+        if self.is_stale(&item) {
             return;
         }
         let Some(mut item) = self.admit(item) else { return };
+
         let writer = item.writer.take();
         self.tombstones.remove(&item.key);
-        let (key, new) = self.next(item);
+        let (key, new) = self.build_entry(item);
         let old = self.entries.remove(&key);
+
         if let Some(change) = self.diff(&key, old.as_ref(), Some(&new)) {
             self.changes.push(change);
-            if let Some((writers, (manager, second))) = self.writers.as_mut().zip(writer) {
+            if let Some(writers) = &mut self.writers
+                && let Some((manager, second)) = writer
+            {
                 writers.push((key.clone(), manager, second));
             }
             // Some writes, such as removing a field, do not update the timestamps.
@@ -225,6 +242,17 @@ impl<T: Watched> Cache<T> {
         self.entries.insert(key, new);
     }
 
+    /// Returns whether the cache has already applied this version of an object, or a later event.
+    fn is_stale(&self, item: &Item<T>) -> bool {
+        if let Some(cached) = self.entries.get(&item.key) {
+            return !item.version.supersedes(&cached.version);
+        }
+
+        // Only numeric versions have an order.
+        let is_covered = |by: &Version| matches!(by, Version::Number(_)) && !item.version.supersedes(by);
+        is_covered(&self.floor) || self.tombstones.get(&item.key).is_some_and(is_covered)
+    }
+
     /// Applies an object that was read again. Any other version than the cached one comes with an event instead.
     pub(super) fn reload(&mut self, item: Item<T>) {
         let is_same = |cached: &Cached<T>| cached.version == item.version;
@@ -233,17 +261,23 @@ impl<T: Watched> Cache<T> {
         if !is_cached && !is_listed {
             return;
         }
+
         let Some(item) = self.admit(item) else { return };
-        let (key, new) = self.next(item);
-        if let Some(listed) = self.pending_list.get_mut(&key).filter(|listed| listed.version == new.version) {
+        let (key, new) = self.build_entry(item);
+
+        if let Some(listed) = self.pending_list.get_mut(&key)
+            && listed.version == new.version
+        {
             listed.object.clone_from(&new.object);
             listed.error.clone_from(&new.error);
             listed.stored.clone_from(&new.stored);
         }
+
         if is_cached {
             let old = self.entries.remove(&key);
-            let change = self.diff(&key, old.as_ref(), Some(&new));
-            self.changes.extend(change);
+            if let Some(change) = self.diff(&key, old.as_ref(), Some(&new)) {
+                self.changes.push(change);
+            }
             self.entries.insert(key, new);
         }
     }
@@ -254,13 +288,19 @@ impl<T: Watched> Cache<T> {
             if cached.version.is_newer_than(&deleted.version) {
                 return;
             }
+
             let old = self.entries.remove(&deleted.key);
-            self.allowance.iter_mut().for_each(|allowance| allowance.remove(&deleted.key));
-            self.diff(&deleted.key, old.as_ref(), None).into_iter().for_each(|change| self.changes.push(change));
+            if let Some(allowance) = &mut self.allowance {
+                allowance.remove(&deleted.key);
+            }
+            if let Some(change) = self.diff(&deleted.key, old.as_ref(), None) {
+                self.changes.push(change);
+            }
         }
-        let known =
-            self.tombstones.get(&deleted.key).is_some_and(|tombstones| tombstones.is_newer_than(&deleted.version));
-        if !known {
+
+        // The tombstone keeps a replayed event from bringing the object back.
+        let has_newer = self.deleted_at(&deleted.key).is_some_and(|version| version.is_newer_than(&deleted.version));
+        if !has_newer {
             self.tombstones.insert(deleted.key, deleted.version);
         }
     }
@@ -269,14 +309,16 @@ impl<T: Watched> Cache<T> {
     pub fn raise_floor(&mut self, version: &Version) {
         if version.supersedes(&self.floor) {
             self.floor = version.clone();
-            self.tombstones.retain(|_, tombstones| tombstones.is_newer_than(version));
+            self.tombstones.retain(|_, deleted_at| deleted_at.is_newer_than(version));
         }
     }
 
     /// Starts a list. The cache is unchanged until [`Cache::end_list`].
     pub fn begin_list(&mut self) {
         self.pending_list.clear();
-        self.allowance.iter_mut().for_each(Allowance::begin_list);
+        if let Some(allowance) = &mut self.allowance {
+            allowance.begin_list();
+        }
     }
 
     /// Adds an object to the pending list.
@@ -284,6 +326,7 @@ impl<T: Watched> Cache<T> {
         if self.pending_list.get(&item.key).is_some_and(|cached| !item.version.supersedes(&cached.version)) {
             return;
         }
+
         let mut displaced = Vec::new();
         let item = match &mut self.allowance {
             Some(allowance) if self.entries.is_empty() => {
@@ -293,7 +336,8 @@ impl<T: Watched> Cache<T> {
             _ => self.admit(item),
         };
         let Some(item) = item else { return };
-        let (key, new) = self.next(item);
+
+        let (key, new) = self.build_entry(item);
         self.pending_list.insert(key, new);
         for (key, refusal) in displaced {
             self.displace(key, refusal);
@@ -307,9 +351,14 @@ impl<T: Watched> Cache<T> {
         {
             retention.forget(&ObjectId::new(kind, key.clone()));
         }
+
         let Some(mut listed) = self.pending_list.remove(&key) else { return };
         let Refusal::Reported(why) = refusal else { return };
-        listed.stored.iter_mut().for_each(|stored| Arc::make_mut(stored).object = None);
+
+        // An object whose refusal is reported stays in the list as an invalid one.
+        if let Some(stored) = &mut listed.stored {
+            Arc::make_mut(stored).object = None;
+        }
         self.pending_list.insert(key, Cached { object: None, error: Some(why.into()), ..listed });
     }
 
@@ -324,6 +373,7 @@ impl<T: Watched> Cache<T> {
     pub fn end_list(&mut self, version: &Version) -> Vec<T::Change> {
         let new = std::mem::take(&mut self.pending_list);
         let old = std::mem::take(&mut self.entries);
+
         let mut changes = Vec::new();
         for (key, cached) in old.iter().filter(|(key, _)| !new.contains_key(key)) {
             changes.extend(self.diff(key, Some(cached), None));
@@ -331,9 +381,12 @@ impl<T: Watched> Cache<T> {
         for (key, cached) in &new {
             changes.extend(self.diff(key, old.get(key), Some(cached)));
         }
+
         // Collecting fills the nodes of the tree, which inserting leaves half empty.
         self.entries = new.into_iter().collect();
-        self.allowance.iter_mut().for_each(|allowance| allowance.end_list(|key| self.entries.contains_key(key)));
+        if let Some(allowance) = &mut self.allowance {
+            allowance.end_list(|key| self.entries.contains_key(key));
+        }
         self.floor = version.clone();
         self.tombstones.clear();
         changes
@@ -350,41 +403,40 @@ impl<T: Watched> Cache<T> {
     }
 
     /// Builds the new entry for `item`.
-    fn next(&mut self, item: Item<T>) -> (NamespacedName, Cached<T>) {
-        let Item { key, uid, version, written, object, mut stored, .. } = item;
+    fn build_entry(&mut self, item: Item<T>) -> (NamespacedName, Cached<T>) {
+        let Item { mut key, uid, version, written, object, stored, .. } = item;
         let old = self.entries.get(&key);
-        let object = match &self.retention {
-            Some(retention) => object.map(|object| T::retained(object, retention)),
-            None => object,
-        };
-        let (object, error) = match object {
-            // Reuse the allocation, so that pointer equality means no change.
-            Ok(object) => match old.and_then(|cached| cached.object.as_ref()).filter(|known| ***known == *object) {
-                Some(known) => (Some(Arc::clone(known)), None),
-                None => (Some(object), None),
-            },
-            // A recreated object does not inherit its predecessor's last valid version.
-            Err(why) => {
-                let last = old.filter(|cached| cached.uid == uid).and_then(|cached| cached.object.clone());
-                // The addresses of an old EndpointSlice pass to the pods of other namespaces.
-                let is_slice =
-                    |last: &Arc<T>| T::translation_input(last).is_some_and(|it| it.kind() == ObjectKind::EndpointSlice);
-                (last.filter(|last| !is_slice(last)), Some(why.into_boxed_str()))
+        let mut new = Cached { uid, version, written, object: None, error: None, stored };
+
+        match object {
+            Ok(mut object) => {
+                if let Some(retention) = &self.retention {
+                    object = T::retained(object, retention);
+                }
+                // Reuse the allocation, so that pointer equality means no change.
+                if let Some(known) = old.and_then(|cached| cached.object.as_ref())
+                    && **known == *object
+                {
+                    object = Arc::clone(known);
+                }
+                if let Some(stored) = &mut new.stored {
+                    Arc::make_mut(stored).object = T::translation_input(&object);
+                }
+                new.object = Some(object);
             }
-        };
-        if error.is_none()
-            && let Some(stored) = stored.as_mut()
-        {
-            Arc::make_mut(stored).object = object.as_ref().and_then(T::translation_input);
+            Err(why) => {
+                new.object = old.and_then(|cached| cached.last_valid(&new.uid));
+                new.error = Some(why.into_boxed_str());
+            }
         }
+
         // The object has the same name, and one copy is enough.
-        let key = object
-            .as_ref()
-            .and_then(T::translation_input)
-            .map(|object| object.key().clone())
-            .filter(|own| *own == key)
-            .unwrap_or(key);
-        (key, Cached { uid, version, written, object, error, stored })
+        if let Some(object) = new.object.as_ref().and_then(T::translation_input)
+            && *object.key() == key
+        {
+            key = object.key().clone();
+        }
+        (key, new)
     }
 
     /// Queues status updates and findings, and returns the change, if any.
@@ -392,12 +444,16 @@ impl<T: Watched> Cache<T> {
         if old.iter().chain(&new).any(|cached| cached.stored.is_some()) {
             self.stored.push((key.clone(), new.and_then(|cached| cached.stored.clone())));
         }
-        let was = old.and_then(|cached| cached.error.as_ref());
-        let is = new.and_then(|cached| cached.error.as_ref());
-        if was != is {
-            self.findings.insert(key.clone(), is.map(|why| why.to_string()));
+
+        let old_error = old.and_then(|cached| cached.error.as_ref());
+        let new_error = new.and_then(|cached| cached.error.as_ref());
+        if old_error != new_error {
+            self.findings.insert(key.clone(), new_error.map(|why| why.to_string()));
         }
-        match (old.and_then(|cached| cached.object.as_ref()), new.and_then(|cached| cached.object.as_ref())) {
+
+        let old_object = old.and_then(|cached| cached.object.as_ref());
+        let new_object = new.and_then(|cached| cached.object.as_ref());
+        match (old_object, new_object) {
             (Some(old), Some(new)) if Arc::ptr_eq(old, new) => None,
             (None, None) => None,
             (old, new) => Some(T::change(self.kind, key, old, new)),

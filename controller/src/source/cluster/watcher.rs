@@ -7,7 +7,6 @@ use futures_util::future::OptionFuture;
 use tokio::sync::mpsc::UnboundedSender;
 use translate::NamespacedName;
 
-use super::allowance::Allowance;
 use super::failure::{Failure, FailureKind};
 use super::kind_watch::KindWatch;
 use super::parse::Decode;
@@ -17,6 +16,13 @@ use super::stream::{InFlight, Received};
 use super::types::{Moment, Request, RequestId, State, Timing};
 use crate::source::api_server::Connections;
 use crate::source::retention::Retention;
+
+/// Which of the two requests in flight a response belongs to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ResponseTo {
+    ListOrWatch,
+    Verification,
+}
 
 /// A running list and watch of one kind. Dropping it cancels its requests.
 pub(crate) struct Watcher<T: Decode> {
@@ -76,35 +82,43 @@ impl<T: Decode> Watcher<T> {
     pub(crate) async fn step(&mut self) {
         self.log();
         self.send();
-        let timer =
-            self.kind.wake_at().map(|ms| tokio::time::sleep_until((self.started + Duration::from_millis(ms)).into()));
-        let [request, verification] = [&mut self.request, &mut self.verification]
-            .map(|sent| OptionFuture::from(sent.as_mut().map(|(_, in_flight)| in_flight.next())));
-        self.reloader.request(self.kind.cache.allowance.as_mut().map(Allowance::take_reloads).unwrap_or_default());
+
+        let wake_at = self.kind.wake_at().map(|ms| self.started + Duration::from_millis(ms));
+        let timer = OptionFuture::from(wake_at.map(|at| tokio::time::sleep_until(at.into())));
+        let request = OptionFuture::from(self.request.as_mut().map(|(_, in_flight)| in_flight.next()));
+        let verification = OptionFuture::from(self.verification.as_mut().map(|(_, in_flight)| in_flight.next()));
+
+        if let Some(allowance) = &mut self.kind.cache.allowance {
+            self.reloader.request(allowance.take_reloads());
+        }
         let reloaded = self.reloader.next(&self.connections, &self.scope, self.kind.api_version());
-        let (response, verifies) = tokio::select! {
+
+        tokio::select! {
             item = reloaded => {
                 self.kind.cache.reload(item);
-                return self.kind.flush();
+                self.kind.flush();
             }
-            Some(response) = request => (response, false),
-            Some(response) = verification => (response, true),
-            Some(()) = OptionFuture::from(timer) => return self.kind.tick(self.moment()),
-        };
-        match &response {
-            Received::Failed(failure) if failure.class == FailureKind::TimedOut => self.connections.reconnect(),
-            Received::Failed(_) | Received::Versions(_) => {}
-            Received::Events(_, at) => (self.last_activity, self.events_at) = (*at, Some(*at)),
-            _ => self.last_activity = Instant::now(),
+            Some(response) = request => self.handle_response(response, ResponseTo::ListOrWatch),
+            Some(response) = verification => self.handle_response(response, ResponseTo::Verification),
+            Some(()) = timer => self.kind.tick(self.moment()),
         }
+    }
+
+    fn handle_response(&mut self, response: Received<T>, to: ResponseTo) {
+        self.track_connection(&response);
+
+        // The page size recovers gradually after a page was too large.
         if matches!(response, Received::Items(_) | Received::Versions(_)) {
             self.page_size = (self.page_size + self.page_size.div_ceil(4)).min(self.page_size_max);
         }
-        if verifies {
-            self.verification = None;
-        } else if !matches!(response, Received::Opened | Received::Events(..)) {
-            self.request = None;
+
+        // Only a watch has more than one response.
+        match to {
+            ResponseTo::Verification => self.verification = None,
+            ResponseTo::ListOrWatch if matches!(response, Received::Opened | Received::Events(..)) => {}
+            ResponseTo::ListOrWatch => self.request = None,
         }
+
         let moment = self.moment();
         let kind = &mut self.kind;
         match response {
@@ -115,8 +129,21 @@ impl<T: Decode> Watcher<T> {
             Received::Ended => kind.ended(moment),
             // The next step sends the request again.
             Received::PageTooLarge => self.page_size = (self.page_size / 4).max(1),
-            Received::Failed(failure) if verifies => kind.verification_failed(moment, &failure),
+            Received::Failed(failure) if to == ResponseTo::Verification => kind.verification_failed(moment, &failure),
             Received::Failed(failure) => kind.failed(moment, failure),
+        }
+    }
+
+    /// Records when the API server last sent data, and reconnects after a timeout.
+    fn track_connection(&mut self, response: &Received<T>) {
+        match response {
+            Received::Failed(failure) if failure.class == FailureKind::TimedOut => self.connections.reconnect(),
+            Received::Failed(_) | Received::Versions(_) => {}
+            Received::Events(_, at) => {
+                self.last_activity = *at;
+                self.events_at = Some(*at);
+            }
+            _ => self.last_activity = Instant::now(),
         }
     }
 
@@ -124,22 +151,24 @@ impl<T: Decode> Watcher<T> {
     fn send(&mut self) {
         let kind = &self.kind;
         let client = self.connections.client();
+
         self.request = kind.request().map(|(id, request)| {
-            let sent = self.request.take_if(|(sent, _)| *sent == id);
-            sent.unwrap_or_else(|| {
-                let mut request = request.clone();
-                if let Request::Page { limit, .. } = &mut request {
-                    *limit = self.page_size;
-                }
-                (id, InFlight::request(client.clone(), &self.scope, kind.api_version(), &request))
-            })
+            if let Some(in_flight) = self.request.take_if(|(sent, _)| *sent == id) {
+                return in_flight;
+            }
+            let mut request = request.clone();
+            if let Request::Page { limit, .. } = &mut request {
+                *limit = self.page_size;
+            }
+            (id, InFlight::request(client.clone(), &self.scope, kind.api_version(), &request))
         });
+
         self.verification = kind.verification_request().map(|(id, continue_token)| {
-            let sent = self.verification.take_if(|(sent, _)| *sent == id);
+            if let Some(in_flight) = self.verification.take_if(|(sent, _)| *sent == id) {
+                return in_flight;
+            }
             let limit = self.page_size.saturating_mul(2);
-            sent.unwrap_or_else(|| {
-                (id, InFlight::list_versions(client.clone(), &self.scope, &kind.api_version(), limit, continue_token))
-            })
+            (id, InFlight::list_versions(client.clone(), &self.scope, &kind.api_version(), limit, continue_token))
         });
     }
 
@@ -150,6 +179,7 @@ impl<T: Decode> Watcher<T> {
         let current = Some((state, last_error.map(|failure| failure.class)));
         let kind = self.scope.kind.name;
         let namespace = self.scope.namespace.as_deref().unwrap_or("all");
+
         match state {
             State::Listing => return,
             State::Watching if last_error.is_some() => return,

@@ -38,6 +38,14 @@ enum Resume {
     Watch,
 }
 
+/// How a list ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ListOutcome {
+    Complete,
+    /// The server does not serve the kind in any version.
+    NotServed,
+}
+
 #[derive(Debug)]
 enum Phase {
     Listing { streaming: bool },
@@ -132,15 +140,16 @@ impl<T: Watched> KindWatch<T> {
 
     /// Returns when [`KindWatch::tick`] is due.
     pub fn wake_at(&self) -> Option<u64> {
-        let wait = match &self.phase {
+        let resume_at = match &self.phase {
             Phase::Waiting { until_ms, .. } => Some(*until_ms),
             _ => None,
         };
-        let verification = self.verification.as_ref();
-        let again = verification.and_then(|verification| verification.retry_at_ms);
-        let deadline = verification.and_then(|verification| verification.deadline_ms);
-        let compare = (self.is_watching() && verification.is_none()).then_some(self.verify_at_ms);
-        [wait, again, deadline, compare].into_iter().flatten().min()
+        let verify_at = match &self.verification {
+            Some(verification) => [verification.retry_at_ms, verification.deadline_ms].into_iter().flatten().min(),
+            None if self.is_watching() => Some(self.verify_at_ms),
+            None => None,
+        };
+        [resume_at, verify_at].into_iter().flatten().min()
     }
 
     /// Takes the pending outputs, in order.
@@ -199,31 +208,35 @@ impl<T: Watched> KindWatch<T> {
         self.list_ticket = self.requested_ticket;
         self.list_started_ms = moment.now_ms;
         self.cache.begin_list();
-        self.want(if streaming {
-            Request::Watch { from: None, seconds: self.seconds(moment) }
+
+        let request = if streaming {
+            Request::Watch { from: None, seconds: self.watch_timeout_s(moment) }
         } else {
             Request::Page { limit: self.timing.page, continue_token: None }
-        });
+        };
+        self.want(request);
     }
 
     fn watch(&mut self, moment: Moment) {
         self.phase = Phase::Watching { since_ms: moment.now_ms, had_events: false };
-        self.want(Request::Watch { from: Some(self.version.clone()), seconds: self.seconds(moment) });
+        self.want(Request::Watch { from: Some(self.version.clone()), seconds: self.watch_timeout_s(moment) });
     }
 
-    fn seconds(&self, moment: Moment) -> u32 {
+    fn watch_timeout_s(&self, moment: Moment) -> u32 {
         let seconds = moment.jittered(u64::from(self.timing.watch_s) * 1000) / 1000;
         u32::try_from(seconds).unwrap_or(self.timing.watch_s).max(1)
     }
 
+    /// Backs off exponentially, but for no less than `at_least_ms`.
     fn wait(&mut self, moment: Moment, then: Resume, at_least_ms: u64) {
-        let longest =
+        let max_backoff_ms =
             if self.unreachable { self.timing.max_unreachable_backoff_ms } else { self.timing.max_backoff_ms };
-        let grown = self.timing.initial_backoff_ms.saturating_mul(1 << self.failures.min(20));
+        let backoff_ms = self.timing.initial_backoff_ms.saturating_mul(1 << self.failures.min(20));
+        let delay_ms = moment.jittered(backoff_ms.min(max_backoff_ms)).max(at_least_ms);
+
         self.failures = self.failures.saturating_add(1);
-        let wait = moment.jittered(grown.min(longest)).max(at_least_ms);
         self.wanted = None;
-        self.phase = Phase::Waiting { until_ms: moment.now_ms.saturating_add(wait), then, absent: false };
+        self.phase = Phase::Waiting { until_ms: moment.now_ms.saturating_add(delay_ms), then, absent: false };
     }
 
     /// Handles the response headers of a watch.
@@ -238,7 +251,8 @@ impl<T: Watched> KindWatch<T> {
     }
 
     fn mark_reachable(&mut self) {
-        if std::mem::take(&mut self.unreachable) {
+        if self.unreachable {
+            self.unreachable = false;
             self.failures = self.failures.min(FAILURES_AFTER_OUTAGE);
         }
     }
@@ -249,12 +263,12 @@ impl<T: Watched> KindWatch<T> {
         for item in items {
             self.cache.list_put(item);
         }
-        match continue_token {
-            Some(_) => self.want(Request::Page { limit: self.timing.page, continue_token }),
-            None => {
-                self.listed(moment, version);
-                self.watch(moment);
-            }
+
+        if continue_token.is_some() {
+            self.want(Request::Page { limit: self.timing.page, continue_token });
+        } else {
+            self.finish_list(moment, version);
+            self.watch(moment);
         }
         self.serve_tickets(moment);
     }
@@ -263,28 +277,29 @@ impl<T: Watched> KindWatch<T> {
     pub fn events(&mut self, moment: Moment, events: Vec<Event<T>>) {
         for event in events {
             match &mut self.phase {
-                Phase::Listing { streaming: true } => self.initial(moment, event),
+                Phase::Listing { streaming: true } => self.list_event(moment, event),
                 Phase::Watching { had_events, .. } => {
                     *had_events = true;
                     self.refusals = 0;
                     self.reset_backoff();
-                    self.event(event);
+                    self.watch_event(event);
                 }
                 _ => {}
             }
         }
+
         self.flush();
         self.finish_verification(moment);
         self.serve_tickets(moment);
     }
 
     /// Handles an event of a streaming list.
-    fn initial(&mut self, moment: Moment, event: Event<T>) {
+    fn list_event(&mut self, moment: Moment, event: Event<T>) {
         match event {
             Event::Put(item) => self.cache.list_put(item),
             Event::Deleted(end) => self.cache.list_remove(&end),
             Event::Bookmark { version, initial_end: true } => {
-                self.listed(moment, version);
+                self.finish_list(moment, version);
                 // The stream continues as a watch.
                 self.phase = Phase::Watching { since_ms: moment.now_ms, had_events: false };
             }
@@ -292,7 +307,8 @@ impl<T: Watched> KindWatch<T> {
         }
     }
 
-    fn event(&mut self, event: Event<T>) {
+    /// Applies an event to the cache, and advances the resourceVersion from which to resume.
+    fn watch_event(&mut self, event: Event<T>) {
         let (key, version) = match event {
             Event::Put(item) => {
                 let key = item.key.clone();
@@ -314,28 +330,33 @@ impl<T: Watched> KindWatch<T> {
                 (None, version)
             }
         };
+
         if version.supersedes(&self.version) {
             self.version = version;
         }
-        if let (Some(verification), Some(key)) = (&mut self.verification, key) {
+        if let Some(verification) = &mut self.verification
+            && let Some(key) = key
+        {
             verification.comparison.touched(&key, &self.cache);
         }
     }
 
-    fn listed(&mut self, moment: Moment, version: Version) {
+    fn finish_list(&mut self, moment: Moment, version: Version) {
         let changes = self.cache.end_list(&version);
         self.version = version;
         self.counts.lists += 1;
         if self.streaming == Streaming::NotNow {
             self.streaming = Streaming::Yes;
         }
-        self.emit_list(moment, changes, false);
+        self.emit_list(moment, changes, ListOutcome::Complete);
     }
 
-    fn emit_list(&mut self, moment: Moment, changes: Vec<T::Change>, missing: bool) {
+    fn emit_list(&mut self, moment: Moment, changes: Vec<T::Change>, outcome: ListOutcome) {
         self.listed = true;
         self.last_error = None;
         self.verify_at_ms = moment.now_ms.saturating_add(moment.jittered(self.timing.verify_interval_ms));
+
+        let missing = outcome == ListOutcome::NotServed;
         self.outputs.push(Output::Listed { changes, objects: self.cache.len(), missing });
         self.flush();
         self.complete_ticket(self.list_ticket);
@@ -348,15 +369,18 @@ impl<T: Watched> KindWatch<T> {
         }
     }
 
+    /// Moves what the cache has collected to the outputs.
     pub(super) fn flush(&mut self) {
         let changes = self.cache.take_changes();
         if !changes.is_empty() {
             self.outputs.push(Output::Observed(changes));
         }
+
         let findings = self.cache.take_findings();
         if !findings.is_empty() {
             self.outputs.push(Output::Findings(findings));
         }
+
         let stored = self.cache.take_stored();
         if !stored.is_empty() {
             self.outputs.push(Output::Stored(stored));
@@ -368,18 +392,19 @@ impl<T: Watched> KindWatch<T> {
         match self.phase {
             Phase::Watching { since_ms, had_events } => {
                 *self.counts.restarts.entry("ended").or_default() += 1;
-                if had_events || moment.now_ms >= since_ms.saturating_add(HEALTHY_WATCH_MS) {
+                if had_events || has_lasted(since_ms, moment) {
                     self.reset_backoff();
                     self.watch(moment);
                 } else {
+                    // A server that closes each watch at once must not cause a busy loop.
                     self.wait(moment, Resume::Watch, 0);
                 }
                 self.serve_tickets(moment);
             }
-            Phase::Listing { .. } => self.failed(
-                moment,
-                Failure::new(FailureKind::Broken, "the streaming list closed before its final bookmark"),
-            ),
+            Phase::Listing { .. } => {
+                let failure = Failure::new(FailureKind::Broken, "the streaming list closed before its final bookmark");
+                self.failed(moment, failure);
+            }
             Phase::Waiting { .. } => {}
         }
     }
@@ -391,10 +416,11 @@ impl<T: Watched> KindWatch<T> {
             FailureKind::Unreachable => self.unreachable = true,
             _ => self.mark_reachable(),
         }
+
         match self.phase {
             Phase::Listing { streaming } => self.list_failed(moment, failure, streaming),
             Phase::Watching { since_ms, .. } => {
-                if moment.now_ms >= since_ms.saturating_add(HEALTHY_WATCH_MS) {
+                if has_lasted(since_ms, moment) {
                     self.reset_backoff();
                 }
                 self.watch_failed(moment, failure);
@@ -405,7 +431,9 @@ impl<T: Watched> KindWatch<T> {
     }
 
     fn list_failed(&mut self, moment: Moment, failure: Failure, streaming: bool) {
+        // Discards the objects that the list has delivered so far.
         self.cache.begin_list();
+
         match failure.class {
             // Fall back to the next API version.
             FailureKind::NotServed if self.served + 1 < self.kind.versions.len() => {
@@ -418,6 +446,7 @@ impl<T: Watched> KindWatch<T> {
                     return self.absent(moment);
                 }
             }
+            // The server rejects the request itself, so fall back to pages.
             FailureKind::Refused(400 | 405 | 406 | 415 | 422) if streaming => {
                 self.streaming = Streaming::Never;
                 return self.list(moment);
@@ -427,39 +456,49 @@ impl<T: Watched> KindWatch<T> {
             }
             _ => {}
         }
-        let at_least = failure.retry_after_ms;
+
+        let retry_after_ms = failure.retry_after_ms;
         self.last_error = Some(failure);
-        self.wait(moment, Resume::List, at_least);
+        self.wait(moment, Resume::List, retry_after_ms);
     }
 
     fn watch_failed(&mut self, moment: Moment, failure: Failure) {
-        let refused = matches!(failure.class, FailureKind::Refused(_));
-        self.refusals = if refused { self.refusals + 1 } else { 0 };
+        match failure.class {
+            FailureKind::Refused(_) => self.refusals += 1,
+            _ => self.refusals = 0,
+        }
+        if failure.class == FailureKind::NotServed {
+            self.served = 0;
+        }
+
         let then = match failure.class {
             FailureKind::Expired | FailureKind::NotServed => Resume::List,
             _ if self.refusals >= MAX_REFUSALS => Resume::List,
             _ => Resume::Watch,
         };
-        if failure.class == FailureKind::NotServed {
-            self.served = 0;
-        }
-        let at_least = failure.retry_after_ms;
-        // Only once, to avoid a busy loop when lists are already too old to watch from.
-        if then == Resume::List && at_least == 0 && !std::mem::replace(&mut self.relisted, true) {
+        let retry_after_ms = failure.retry_after_ms;
+
+        // Relist at once, but only once, to avoid a busy loop when lists are already too old to watch from.
+        if then == Resume::List && retry_after_ms == 0 && !self.relisted {
+            self.relisted = true;
             return self.list(moment);
         }
+
         self.last_error = Some(failure);
-        self.wait(moment, then, at_least);
+        self.wait(moment, then, retry_after_ms);
     }
 
     /// Treats a kind that is not served in any version as empty.
     fn absent(&mut self, moment: Moment) {
         self.failures = 0;
-        let changed = !self.listed || !self.cache.is_empty() || self.list_ticket > self.synced_ticket;
-        if changed {
+
+        // Finding the kind absent again produces no output, unless a ticket waits for it.
+        let has_ticket = self.list_ticket > self.synced_ticket;
+        if !self.listed || !self.cache.is_empty() || has_ticket {
             let changes = self.cache.end_list(&Version::default());
-            self.emit_list(moment, changes, true);
+            self.emit_list(moment, changes, ListOutcome::NotServed);
         }
+
         self.last_error = None;
         self.wanted = None;
         let until_ms = moment.now_ms.saturating_add(moment.jittered(self.timing.absent_retry_ms));
@@ -475,26 +514,20 @@ impl<T: Watched> KindWatch<T> {
 
     /// Runs the timers that are due.
     pub fn tick(&mut self, moment: Moment) {
-        let due = |at: Option<u64>| at.is_some_and(|at| at <= moment.now_ms);
         if let Phase::Waiting { until_ms, then, .. } = self.phase
             && until_ms <= moment.now_ms
         {
             self.resume(moment, then);
         }
-        if let Some(verification) = &mut self.verification {
-            if due(verification.deadline_ms) {
-                *self.counts.restarts.entry("differs").or_default() += 1;
-                self.list(moment);
-            } else if due(verification.retry_at_ms) {
-                self.last_id += 1;
-                verification.retry_at_ms = None;
-                verification.page = Some((self.last_id, None));
-            }
-        } else if self.is_watching() && self.verify_at_ms <= moment.now_ms {
-            if self.cache.needs_list() { self.list(moment) } else { self.begin_verification() }
-        }
+
+        self.tick_verification(moment);
         self.serve_tickets(moment);
     }
+}
+
+/// Returns whether a watch that started at `since_ms` has lasted long enough to reset the backoff.
+fn has_lasted(since_ms: u64, moment: Moment) -> bool {
+    moment.now_ms >= since_ms.saturating_add(HEALTHY_WATCH_MS)
 }
 
 #[cfg(test)]

@@ -34,19 +34,42 @@ impl<T: Watched> KindWatch<T> {
         if self.requested_ticket <= self.synced_ticket || self.verification.is_some() {
             return;
         }
+
         if let Phase::Waiting { then, .. } = self.phase
             && self.expedited_ticket < self.requested_ticket
         {
             self.expedited_ticket = self.requested_ticket;
             self.resume(moment, then);
         }
+
         // A list in progress either completes the ticket or calls this again.
         if self.is_watching() {
             self.begin_verification();
         }
     }
 
-    pub(super) fn begin_verification(&mut self) {
+    /// Runs the timers of the verification in progress, or starts the periodic one if it is due.
+    pub(super) fn tick_verification(&mut self, moment: Moment) {
+        let Some(verification) = &mut self.verification else {
+            if self.is_watching() && self.verify_at_ms <= moment.now_ms {
+                // A metadata list cannot supply the objects that the cache has ignored.
+                if self.cache.needs_list() { self.list(moment) } else { self.begin_verification() }
+            }
+            return;
+        };
+
+        let is_due = |at: Option<u64>| at.is_some_and(|at| at <= moment.now_ms);
+        if is_due(verification.deadline_ms) {
+            *self.counts.restarts.entry("differs").or_default() += 1;
+            self.list(moment);
+        } else if is_due(verification.retry_at_ms) {
+            self.last_id += 1;
+            verification.retry_at_ms = None;
+            verification.page = Some((self.last_id, None));
+        }
+    }
+
+    fn begin_verification(&mut self) {
         self.last_id += 1;
         self.verification = Some(Verification {
             ticket: self.requested_ticket,
@@ -69,11 +92,13 @@ impl<T: Watched> KindWatch<T> {
         let Some(verification) = &mut self.verification else { return };
         versions.retain(|listed| !self.cache.may_ignore(&listed.key));
         verification.comparison.page(versions, version);
+
         if continue_token.is_some() {
             self.last_id += 1;
             verification.page = Some((self.last_id, continue_token));
             return;
         }
+
         verification.page = None;
         verification.comparison.complete(&self.cache);
         verification.deadline_ms = Some(moment.now_ms.saturating_add(self.timing.mismatch_grace_ms));
@@ -88,8 +113,10 @@ impl<T: Watched> KindWatch<T> {
         if matches!(failure.class, FailureKind::NotServed | FailureKind::Forbidden) {
             return self.list(moment);
         }
+
         let grown = self.timing.initial_backoff_ms.saturating_mul(1 << verification.failures.min(20));
         let wait = moment.jittered(grown.min(self.timing.max_backoff_ms)).max(failure.retry_after_ms);
+
         verification.failures = verification.failures.saturating_add(1);
         verification.page = None;
         verification.comparison = Comparison::default();
