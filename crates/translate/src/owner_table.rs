@@ -97,7 +97,9 @@ impl OwnerTable {
             self.released.remove(&(old.since, id));
         }
         if let Some(row) = row {
-            self.released.extend(row.is_released.then_some((row.since, id)));
+            if row.is_released {
+                self.released.insert((row.since, id));
+            }
             self.rows.insert(id, row);
         }
         self.version += 1;

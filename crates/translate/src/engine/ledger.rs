@@ -84,11 +84,16 @@ impl<K: Ord + Hash + Clone, V: PartialEq> Tracked<K, V> {
     /// Finishes the step, and passes each changed key with its new value to `report`, in key order.
     fn finish(&mut self, mut report: impl FnMut(&K, Option<&V>)) {
         let Some(mut replaced) = self.replaced.replace(Vec::new()) else {
-            return self.now.sorted().into_iter().for_each(|(key, value)| report(key, Some(value)));
+            for (key, value) in self.now.sorted() {
+                report(key, Some(value));
+            }
+            return;
         };
+
         // The sort is stable, so the first entry of a key has its value from before the step.
         replaced.sort_by(|(one, _), (other, _)| one.cmp(other));
         replaced.dedup_by(|(later, _), (first, _)| later == first);
+
         for (key, old) in replaced {
             let new = self.now.get(&key);
             if new != old.as_ref() {
@@ -168,16 +173,20 @@ impl Ledger {
             let stored = self.fleets.get(fleet).and_then(|fleet| fleet.resources.now.key(id));
             match stored.or_else(|| self.new_names.key(id)) {
                 Some(stored) => id.clone_from(stored),
-                None => drop(self.new_names.insert(id.clone(), ())),
+                None => {
+                    self.new_names.insert(id.clone(), ());
+                }
             }
         };
-        draft.resources.iter_mut().for_each(|(fleet, id)| share(fleet, id));
+
+        for (fleet, id) in draft.resources.iter_mut() {
+            share(fleet, id);
+        }
         if let Some(GatewayStatus::Route(parents)) = draft.gateway.as_mut().map(|gateway| &mut gateway.status) {
             for ParentDraft { fleet, resources, .. } in parents {
-                for fleet in fleet.iter() {
-                    for id in resources.iter_mut() {
-                        share(fleet, id);
-                    }
+                let Some(fleet) = fleet else { continue };
+                for id in resources.iter_mut() {
+                    share(fleet, id);
                 }
             }
         }
@@ -206,6 +215,7 @@ impl Ledger {
     /// Finishes the step and returns its net changes.
     pub(crate) fn finish(&mut self) -> Delta {
         self.new_names = Table::default();
+
         let ended = std::mem::take(&mut self.ended).into_iter().map(|name| (name, FleetDelta::ended()));
         let written = std::mem::take(&mut self.written).into_iter();
         let fleets = written.filter_map(|name| self.fleets.get_mut(&name).map(|fleet| (name, fleet.finish())));
@@ -225,7 +235,9 @@ impl FleetLedger {
             None => delta.removes.push(id.clone()),
         });
         self.secrets.finish(|digest, bytes| match bytes {
-            Some(bytes) => drop(delta.secrets_added.insert(digest.clone(), bytes.clone())),
+            Some(bytes) => {
+                delta.secrets_added.insert(digest.clone(), bytes.clone());
+            }
             None => delta.secrets_removed.push(digest.clone()),
         });
         delta

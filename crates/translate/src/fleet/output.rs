@@ -12,9 +12,10 @@ use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reasons};
 use crate::objects::{FleetProtocol, NamespacedName, ObjectKind, ProxyFleet};
+use crate::references::backend::ExternalNames;
 use crate::references::certificate::{self, CertificateState};
 use crate::references::grant::Referrer;
-use crate::references::pool;
+use crate::references::{default_target, pool};
 
 /// The resources that a fleet has even without Ingresses.
 #[derive(Clone, Debug, PartialEq)]
@@ -125,7 +126,7 @@ impl Builder<'_> {
             return None;
         }
         let (service, number) = self.rules.default_backend.as_ref()?;
-        let found = crate::references::default_target(self.view, service, *number, false).map_err(|(reason, why)| {
+        let found = default_target(self.view, service, *number, ExternalNames::Allowed).map_err(|(reason, why)| {
             let message = format!("Service {service} {why}; unmatched requests get 404");
             self.findings.push(Finding::warning(reason, "spec.settings.defaultBackend", message));
         });

@@ -14,13 +14,19 @@ pub(crate) fn target(from: &ObjectId, namespace: Option<&str>, name: &str) -> Na
 
 /// Returns the kind of a reference to the core group, or `None` for another group.
 pub(crate) fn core_kind<'a>(group: Option<&str>, kind: Option<&'a str>, default: &'a str) -> Option<&'a str> {
-    group.is_none_or(str::is_empty).then(|| kind.unwrap_or(default))
+    match group {
+        None | Some("") => Some(kind.unwrap_or(default)),
+        Some(_) => None,
+    }
 }
 
 /// Returns the Secret that a reference in `from` names, or `None` if it names another kind.
 pub(crate) fn secret(from: &ObjectId, reference: &ObjectReference) -> Option<NamespacedName> {
     let kind = core_kind(reference.group.as_deref(), reference.kind.as_deref(), "Secret");
-    (kind == Some("Secret")).then(|| target(from, reference.namespace.as_deref(), &reference.name))
+    if kind != Some("Secret") {
+        return None;
+    }
+    Some(target(from, reference.namespace.as_deref(), &reference.name))
 }
 
 /// Checks that `from` may refer to an object of the core group. The error does not reveal whether it exists.

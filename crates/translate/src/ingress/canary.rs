@@ -141,7 +141,6 @@ impl Canaries {
 /// Resolves the backend of a route without reporting findings.
 pub(crate) fn target(view: &dyn ReferenceView, ingress: &Parsed, route: &Route) -> Option<Target> {
     let (service, wanted) = route.service.as_ref()?;
-    let info =
-        view.backend(service).filter(|info| info.refused_external_name(ingress.refuses_external_names).is_none())?;
+    let info = view.backend(service).filter(|info| info.refused_external_name(ingress.external_names).is_none())?;
     crate::references::target(view, service, info, info.find(wanted)?.port).ok()
 }

@@ -26,12 +26,14 @@ impl Registration {
             let claim = parsed.domains.get(&key.domain)?;
             let has_rule = parsed.has_rule(claim);
             let certificates = choices.and_then(|choices| choices.certificates.get(&key.domain)).cloned();
+
             let request = if has_rule && !claim.weak {
                 choices.map(|choices| mode_request(parsed, choices, &key.domain, claim))
             } else {
                 None
             };
             let request = request.filter(|request| !request.modes.is_empty()).map(Arc::new);
+
             let has_root = claim.routes.iter().any(|route| route.kind == PathKind::Prefix && &*route.path == "/");
             // Each copy also costs a fragment.
             let size = 1 + claim.size();
@@ -40,6 +42,7 @@ impl Registration {
                 HostClaim { claimant: parsed.claimant(claim), has_rule, has_root, size, certificates, uses_acme };
             Some((key, (claim, request)))
         });
+
         let mut slots: Vec<_> = parsed.slots().collect();
         slots.sort_unstable();
         slots.dedup();
@@ -53,6 +56,7 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
     let resolved = choices.resolved();
     let rejected = !annotations.rejections.is_empty() || !resolved.rejections.is_empty();
     let is_invalid = |name: &str| annotations.rejections.iter().any(|rejection| rejection.annotation.contains(name));
+
     let protected = rejected || annotations.access.restricts_clients();
     let protected_routes = if protected { &claim.routes[..] } else { &[] };
     let protected_paths = protected_routes.iter().map(|route| ProtectedPath {
@@ -62,11 +66,14 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
         pattern: match &route.expression {
             _ if route.merged => Some((route.literal_prefix(), usize::MAX)),
             Some(expression) => Some((expression.literal_prefix.clone(), route.path.len())),
-            None => regex::looks_like_regex(route.written())
-                .then(|| (regex::literal_prefix(route.written()), route.written().len())),
+            None if regex::looks_like_regex(route.written()) => {
+                Some((regex::literal_prefix(route.written()), route.written().len()))
+            }
+            None => None,
         },
         literal: route.expression.is_none() && !route.merged,
     });
+
     // Without its subject pattern, the setting would admit more clients.
     let has_subject = resolved.client_auth.as_ref().is_some_and(|(auth, _)| auth.subject.is_some());
     let lacks_subject = is_invalid("/auth-tls-match-cn") || (parsed.is_over_budget && has_subject);
@@ -79,6 +86,7 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
         names: claim.names.to_vec(),
         protected: protected_paths.collect(),
     };
+
     let can_pass = !domain.is_any() && claim.root().is_some();
     let modes = [
         (Mode::Regex, claim.routes.iter().any(|route| route.expression.is_some())),
@@ -88,6 +96,6 @@ fn mode_request(parsed: &Parsed, choices: &TlsChoices, domain: &Domain, claim: &
         (Mode::Passthrough, can_pass && (annotations.routing.passthrough || is_invalid("/ssl-passthrough"))),
         (Mode::Protected, protected),
     ];
-    request.modes = modes.into_iter().filter_map(|(mode, holds)| holds.then_some(mode)).collect();
+    request.modes = modes.into_iter().filter(|(_, is_requested)| *is_requested).map(|(mode, _)| mode).collect();
     request
 }

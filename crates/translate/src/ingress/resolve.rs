@@ -22,7 +22,7 @@ use crate::references::forward_settings::ForwardSettings;
 use crate::references::grant::Referrer;
 use crate::references::policy::Policy;
 use crate::references::policy_chain::PolicyChain;
-use crate::references::pool::Server;
+use crate::references::pool::{Server, TlsVerification};
 use crate::references::route_policy::Compiled;
 use crate::references::subrequest::SubrequestTarget;
 use crate::tenancy::required_policies;
@@ -290,7 +290,9 @@ impl<'a> Resolver<'a> {
 
     fn subrequest_pool(&self, server: &Server, shared: &mut SharedResources) -> Result<PoolName, String> {
         let target = SubrequestTarget::new(self.view, Referrer::ingress(&self.parsed.key.namespace), server);
-        target.pool(shared, &self.settings.tenancy, self.parsed.annotations.upstream.unverified)
+        let is_unverified = self.parsed.annotations.upstream.unverified;
+        let verification = if is_unverified { TlsVerification::Skipped } else { TlsVerification::Required };
+        target.pool(shared, &self.settings.tenancy, verification)
     }
 
     /// A mirror without permission is left out, because the Ingress is safe to serve without it.

@@ -57,15 +57,29 @@ pub(crate) struct PortMatch {
     pub(crate) by_target: bool,
 }
 
+/// Whether a reference may lead to an ExternalName Service. Some names are forbidden in any case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ExternalNames {
+    Allowed,
+    Refused,
+}
+
 impl ServiceInfo {
     /// Returns the target of an ExternalName Service that may not be used, and the reason.
-    pub(crate) fn refused_external_name(&self, refuses_all: bool) -> Option<(&str, &'static str)> {
+    pub(crate) fn refused_external_name(&self, external_names: ExternalNames) -> Option<(&str, &'static str)> {
         let name = self.external.as_deref()?;
-        let of_fleet = refuses_all.then_some(
-            "use a Service with endpoints, or ask the fleet owner to add this namespace to \
-             spec.settings.tenancy.externalNames",
-        );
-        Some((name, address::refused_name(name).or(of_fleet)?))
+        if let Some(why) = address::refused_name(name) {
+            return Some((name, why));
+        }
+
+        match external_names {
+            ExternalNames::Allowed => None,
+            ExternalNames::Refused => {
+                let why = "use a Service with endpoints, or ask the fleet owner to add this namespace to \
+                           spec.settings.tenancy.externalNames";
+                Some((name, why))
+            }
+        }
     }
 
     /// Describes a failure of [`ServiceInfo::find`], to follow the name of the Service.

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use crate::model::reasons;
 use crate::objects::{ConfigMap, NamespacedName, PortRef};
-use backend::{ServiceInfo, ServiceTls, Target};
+use backend::{ExternalNames, ServiceInfo, ServiceTls, Target};
 use certificate::CertificateState;
 use files::Files;
 use route_policy::RoutePolicy;
@@ -55,7 +55,7 @@ pub(crate) fn default_target(
     view: &dyn ReferenceView,
     service: &NamespacedName,
     number: Option<u16>,
-    refuses_external_names: bool,
+    external_names: ExternalNames,
 ) -> Result<Target, (&'static str, String)> {
     let info = view.backend(service).ok_or_else(|| (reasons::SERVICE_NOT_FOUND, "does not exist".to_owned()))?;
     let port = if let Some(number) = number {
@@ -65,7 +65,8 @@ pub(crate) fn default_target(
         let first = info.ports.iter().find(|port| port.is_tcp());
         first.ok_or_else(|| (reasons::PORT_NOT_FOUND, "has no TCP port".to_owned()))?.port
     };
-    if info.refused_external_name(refuses_external_names).is_some() {
+
+    if info.refused_external_name(external_names).is_some() {
         let why = "has an external name that is forbidden, or not allowed by tenancy.externalNames";
         return Err((reasons::EXTERNAL_NAME_REFUSED, why.to_owned()));
     }

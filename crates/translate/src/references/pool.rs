@@ -152,9 +152,9 @@ pub(crate) fn of_server(
     server: &Server,
     members: MemberSource,
     restriction: Option<Restriction>,
-    unverified: bool,
+    verification: TlsVerification,
 ) -> Resource {
-    resource(name, Vec::new(), server_body(server, members, restriction, unverified))
+    resource(name, Vec::new(), server_body(server, members, restriction, verification))
 }
 
 /// What the pool of an OpenID provider has beyond its server.
@@ -169,7 +169,8 @@ impl ProviderPool {
     /// Each policy has its own pool, because each may have its own CA bundle.
     pub(crate) fn new(policy: &NamespacedName, server: &Server, ca_bundle: Option<SecretFile>) -> ProviderPool {
         let variant = format!("oidc-{}", &blake3::hash(policy.name.as_bytes()).to_hex()[..24]);
-        ProviderPool { name: PoolName { variant, ..server.pool_name(&policy.namespace, false) }, ca_bundle }
+        let name = PoolName { variant, ..server.pool_name(&policy.namespace, TlsVerification::Required) };
+        ProviderPool { name, ca_bundle }
     }
 
     /// Adds the pool and its CA bundle to `shared`.
@@ -186,20 +187,27 @@ pub(crate) fn server_body(
     server: &Server,
     members: MemberSource,
     restriction: Option<Restriction>,
-    unverified: bool,
+    verification: TlsVerification,
 ) -> PoolBody {
     let tls = BackendTls {
         server_name: server.host.clone(),
-        insecure_skip_verify: unverified,
+        insecure_skip_verify: verification == TlsVerification::Skipped,
         subrequests: true,
         ..BackendTls::default()
     };
-    let tls = server.https.then_some(tls);
+    let tls = if server.https { Some(tls) } else { None };
     PoolBody { members, protocol: UpstreamProtocol::Http1, tls, restriction, other_servers: None }
 }
 
 fn resource(name: &PoolName, origin: Vec<ObjectRef>, body: PoolBody) -> Resource {
     Envelope::with_body(ResourceId { kind: Kind::Pool, name: name.to_name() }, origin, None, &Body::Pool(body))
+}
+
+/// Whether the proxy verifies the certificate of an HTTPS [`Server`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TlsVerification {
+    Required,
+    Skipped,
 }
 
 /// The scheme, host and port of a URL.
@@ -213,11 +221,11 @@ pub(crate) struct Server {
 
 impl Server {
     /// Returns the name of its pool. Pools are per namespace, because permissions are.
-    pub(crate) fn pool_name(&self, namespace: &str, unverified: bool) -> PoolName {
-        let variant = match (self.https, unverified) {
-            (false, _) => "dns",
-            (true, false) => "dns-tls",
-            (true, true) => "dns-tls-unverified",
+    pub(crate) fn pool_name(&self, namespace: &str, verification: TlsVerification) -> PoolName {
+        let variant = match verification {
+            _ if !self.https => "dns",
+            TlsVerification::Required => "dns-tls",
+            TlsVerification::Skipped => "dns-tls-unverified",
         };
         PoolName { namespace: namespace.into(), service: self.host.clone(), port: self.port, variant: variant.into() }
     }

@@ -8,7 +8,7 @@ use config::{Kind, Oidc, PolicyName, ResourceId, Template};
 
 use super::forward_settings::ForwardSettings;
 use super::policy::Policy;
-use super::pool::{ProviderPool, Server};
+use super::pool::{ProviderPool, Server, TlsVerification};
 use super::subrequest::{SETTING, SubrequestTarget};
 use crate::model::{Finding, reasons};
 use crate::objects::{NamespacedName, Tenancy};
@@ -82,7 +82,8 @@ impl RoutePolicy {
         let mut bound = compiled.clone();
         if let Some(resource) = &mut bound.resource {
             for (field, target) in &self.targets {
-                target.pool(&mut resource.shared, tenancy, false).map_err(|why| format!("{field}: {why}"))?;
+                let pool = target.pool(&mut resource.shared, tenancy, TlsVerification::Required);
+                pool.map_err(|why| format!("{field}: {why}"))?;
             }
         }
         Ok(Arc::new(bound))

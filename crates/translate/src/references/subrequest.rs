@@ -10,7 +10,7 @@ use config::{MemberSource, Network, OtherServers, PoolBody, PoolName, Restrictio
 
 use super::backend::ServiceInfo;
 use super::grant::{GrantView, Referrer};
-use super::pool::{self, ProviderPool, Server};
+use super::pool::{self, ProviderPool, Server, TlsVerification};
 use crate::model::{BackendRef, ServicePool, SharedResources};
 use crate::objects::{NamespacedName, ObjectKind, PortRef, Tenancy};
 
@@ -78,12 +78,12 @@ pub(crate) fn fleet_pool(
     server: &Server,
     tenancy: &Tenancy,
 ) -> PoolName {
-    let mut name = server.pool_name(namespace, false);
+    let mut name = server.pool_name(namespace, TlsVerification::Required);
     // An Ingress in the fleet's namespace may have the same URL, with a restricted pool.
     name.variant.push_str("-fleet");
 
     let is_service = means_service(&server.host, namespace, tenancy);
-    shared.resource(pool::of_server(&name, server, dns_members(server, is_service), None, false));
+    shared.resource(pool::of_server(&name, server, dns_members(server, is_service), None, TlsVerification::Required));
     name
 }
 
@@ -116,7 +116,10 @@ impl SubrequestTarget {
             }
             let endpoints = |info: &Arc<ServiceInfo>| {
                 let found = info.find(&PortRef { number: server.port, ..PortRef::default() })?;
-                info.external.is_none().then_some((found.port, info.has_selector))
+                if info.external.is_some() {
+                    return None;
+                }
+                Some((found.port, info.has_selector))
             };
             Some(ServiceTarget {
                 grant: from.check(view, ObjectKind::Service, &name),
@@ -190,12 +193,12 @@ impl SubrequestTarget {
         &self,
         shared: &mut SharedResources,
         tenancy: &Tenancy,
-        unverified: bool,
+        verification: TlsVerification,
     ) -> Result<PoolName, String> {
         let (members, restriction) = self.destination(shared, tenancy)?;
-        let name = self.server.pool_name(&self.namespace, unverified);
+        let name = self.server.pool_name(&self.namespace, verification);
         let Some(provider) = &self.provider else {
-            shared.resource(pool::of_server(&name, &self.server, members, restriction, unverified));
+            shared.resource(pool::of_server(&name, &self.server, members, restriction, verification));
             return Ok(name);
         };
 
@@ -203,7 +206,7 @@ impl SubrequestTarget {
         let entries = &tenancy.subrequest_targets;
         let trusted_hosts = entries.iter().filter(|entry| !entry.contains('/')).cloned().collect();
         let other_servers = Some(Box::new(OtherServers { trusted_hosts, restriction: self.restriction(tenancy) }));
-        let body = pool::server_body(&self.server, members, restriction, unverified);
+        let body = pool::server_body(&self.server, members, restriction, verification);
         provider.add(shared, PoolBody { other_servers, ..body });
         Ok(provider.name.clone())
     }

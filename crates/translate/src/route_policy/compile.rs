@@ -20,7 +20,7 @@ use crate::objects::{
 };
 use crate::references::forward_settings::{ErrorBackend, ForwardSettings, Value};
 use crate::references::policy::Policy;
-use crate::references::pool::Server;
+use crate::references::pool::{Server, TlsVerification};
 use crate::references::route_policy::Compiled;
 
 /// The maximum length of each list of headers. These limits are also in the CRD schema.
@@ -212,7 +212,7 @@ impl Compiler<'_> {
         let (server, target) = field(at, values::server_url(url))?;
         field(at, reachable(&server))?;
         self.servers.push((at.to_owned(), server.clone()));
-        Ok((server.pool_name(self.namespace, false), server, target))
+        Ok((server.pool_name(self.namespace, TlsVerification::Required), server, target))
     }
 
     fn external(

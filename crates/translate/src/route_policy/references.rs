@@ -11,6 +11,7 @@ use crate::ingress::annotations::policy_values;
 use crate::ingress::resolve::MISSING;
 use crate::model::{Finding, SecretFile, SharedResources, reasons, shorten};
 use crate::objects::{NamespacedName, PolicyJwks, PolicyUsersFormat, RoutePolicySpec, Secret};
+use crate::references::backend::ExternalNames;
 use crate::references::forward_settings::ErrorBackend;
 use crate::references::grant::GrantView;
 use crate::references::pool::{self, Server};
@@ -104,7 +105,7 @@ impl<'a> FileReader<'a> {
         let target = if self.view.backend(&service).is_some_and(|info| info.external.is_some()) {
             Err((reasons::EXTERNAL_NAME_REFUSED, "has type ExternalName".to_owned()))
         } else {
-            default_target(self.view, &service, Some(port), true)
+            default_target(self.view, &service, Some(port), ExternalNames::Refused)
         };
         match target {
             Ok(target) => {
@@ -168,12 +169,13 @@ impl<'a> FileReader<'a> {
                 file.map_err(|why| format!("ConfigMap {key} is invalid: {why}"))
             });
             (format!("{at}.jwks.configMapName"), file.clone())
-        } else {
-            let name = Some(&jwks.secret_name).filter(|name| !name.is_empty())?;
-            let file = self.secret(name).and_then(|(key, found)| {
+        } else if !jwks.secret_name.is_empty() {
+            let file = self.secret(&jwks.secret_name).and_then(|(key, found)| {
                 found.key_set.clone().unwrap_or_else(no_key).map_err(|why| format!("Secret {key} is invalid: {why}"))
             });
             (format!("{at}.jwks.secretName"), file)
+        } else {
+            return None;
         };
         Some(file.map_err(|why| Problem::new("RefNotFound", field, why)))
     }

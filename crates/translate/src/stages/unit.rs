@@ -136,7 +136,8 @@ impl Unit {
     pub(crate) fn first_of(id: &ObjectId) -> Option<Unit> {
         match id.kind() {
             ObjectKind::Gateway | ObjectKind::ListenerSet => Some(Unit::Parent(id.clone())),
-            kind => kind.is_route().then(|| Unit::Route(id.clone())),
+            kind if kind.is_route() => Some(Unit::Route(id.clone())),
+            _ => None,
         }
     }
 
@@ -151,46 +152,24 @@ impl Unit {
                 keys.push(Key::ProxyFleet(name.clone()));
                 keys.push(Key::Consent(name.clone()));
             }
-            Unit::FleetOutput(name) => {
-                keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet, Key::Ports].map(|key| key(name.clone())));
-                keys.extend(name.gateway().map(Key::Placement));
-                keys.push(Key::Owners(HostKey::any(name)));
-                keys.extend(fleet_reads(name, stages.fleets.get(name)));
-                let rules = stages.fleets.get(name).and_then(FleetState::rules);
-                keys.extend(rules.and_then(|rules| Key::shared_host(rules.global_auth.as_ref()?.server.as_ref()?)));
-                for (_, id) in
-                    rules.into_iter().flat_map(|rules| required_policies::references(&rules.settings.tenancy))
-                {
-                    keys.push(if id.kind() == ObjectKind::Gateway {
-                        Key::Parent(id)
-                    } else {
-                        Key::RoutePolicy(id.key().clone())
-                    });
-                }
-            }
+            Unit::FleetOutput(name) => keys = fleet_output_reads(stages, name),
             Unit::Parent(id) => keys = gateway_reads::parent(cluster, stages, id),
             Unit::Route(id) => keys = gateway_reads::route(cluster, stages, id),
             Unit::Listeners(id) => {
-                keys.extend(stages.gateway.parents.get(id).into_iter().flat_map(|one| gateway_reads::listeners(one)))
+                if let Some(parent) = stages.gateway.parents.get(id) {
+                    keys.extend(gateway_reads::listeners(parent));
+                }
             }
             Unit::TlsPolicy(id) => keys = gateway_reads::policy(cluster, id),
             Unit::RouteOutput(id) => {
-                let route = stages.gateway.routes.get(id);
-                keys = route.map(|route| gateway_reads::route_output(cluster, stages, route)).unwrap_or_default();
+                if let Some(route) = stages.gateway.routes.get(id) {
+                    keys = gateway_reads::route_output(cluster, stages, route);
+                }
             }
             Unit::ParentStatus { id, .. } => keys = gateway_reads::parent_status(stages, id),
             Unit::PolicyStatus(id) => keys = gateway_reads::policy_status(cluster, id),
             Unit::ClassStatus(id) => keys = gateway_reads::class(cluster, &id.key().name),
-            Unit::Parse(key) => {
-                keys.push(Key::Ingress(key.clone()));
-                if let Some(ingress) = cluster.ingress(key) {
-                    keys.extend(class::fleet_name(cluster, ingress).map(Key::Fleet));
-                    keys.push(match class::choice(ingress) {
-                        ClassChoice::Named(name) => Key::Class(name.into()),
-                        ClassChoice::Default => Key::DefaultClass,
-                    });
-                }
-            }
+            Unit::Parse(key) => keys = parse_reads(cluster, key),
             Unit::Backend(key) => {
                 keys.push(Key::Service(key.clone()));
                 keys.push(Key::Slices(key.clone()));
@@ -201,66 +180,114 @@ impl Unit {
                 keys.extend(challenge.map(|(fleet, _)| Key::Fleet(fleet)));
                 keys.push(Key::Secret(key.clone()));
             }
-            Unit::Tls(key) => {
-                keys.push(Key::Parsed(key.clone()));
-                if let Some(parsed) = stages.parsed(key) {
-                    keys.extend(parsed.secrets().map(Key::Certificate));
-                    keys.extend(parsed.grantable_secrets().filter_map(|(from, secret)| Key::grants_for(from, secret)));
-                    keys.extend(parsed.fleet.clone().map(Key::Fleet));
-                    keys.extend(annotation_reads(parsed));
-                    if !parsed.canary_routes.is_empty() || parsed.annotations.routing.passthrough {
-                        keys.extend(parsed.services().flat_map(target_reads));
-                    }
-                }
-            }
+            Unit::Tls(key) => keys = tls_reads(stages, key),
             Unit::Budget(scope) => keys.extend(stages.fleets_in(scope).into_iter().map(Key::Fleet)),
-            Unit::Alias(key) => {
-                keys.extend([Key::AliasClaims(key.clone()), Key::Host(key.clone())]);
-                for AliasClaim { host, .. } in stages.alias_claims.get(key).into_iter().flat_map(SmallMap::keys) {
-                    let tls = stages.hosts.get(host).into_iter().flat_map(|host| &host.tls);
-                    keys.extend(tls.flat_map(|tls| &tls.certificates).map(certificate::secret_of).map(Key::Coverage));
-                    keys.push(Key::Host(host.clone()));
-                }
-            }
-            Unit::Host(_, key) => {
-                keys.push(Key::Fleet(key.fleet.clone()));
-                keys.push(Key::Claims(key.clone()));
-                keys.extend(key.parent().map(Key::Host));
-                keys.extend(stages.wider_hosts(key).into_iter().map(Key::Owners));
-                let rules = stages.fleets.get(&key.fleet).and_then(FleetState::rules);
-                if rules.is_some_and(|rules| rules.domains.find(&key.domain).reads_labels()) {
-                    keys.extend(stages.claiming_namespaces(key).map(|namespace| Key::Namespace(namespace.into())));
-                }
-            }
-            Unit::Output(key) | Unit::Canary(key) => {
-                keys.push(Key::Decisions(key.clone()));
-                keys.push(Key::Parsed(key.clone()));
-                keys.push(Key::Tls(key.clone()));
-                if let Some(parsed) = stages.parsed(key) {
-                    keys.extend(parsed.fleet.clone().map(Key::Fleet));
-                    for host in parsed.hosts() {
-                        let names = stages.hosts.get(&host).into_iter().flat_map(|state| state.modes().names.keys());
-                        keys.extend(names.map(|name| Key::Alias(host.with(name))));
-                        keys.push(Key::Host(host));
-                    }
-                    keys.extend(
-                        parsed
-                            .annotations
-                            .access
-                            .external
-                            .iter()
-                            .flat_map(|auth| &auth.server)
-                            .filter_map(Key::shared_host),
-                    );
-                    keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot.into())));
-                    keys.extend(parsed.services().flat_map(target_reads));
-                }
-            }
+            Unit::Alias(key) => keys = alias_reads(stages, key),
+            Unit::Host(_, key) => keys = host_reads(stages, key),
+            Unit::Output(key) | Unit::Canary(key) => keys = output_reads(stages, key),
         }
+
         keys.sort_unstable();
         keys.dedup();
         keys
     }
+}
+
+/// Returns the reads of [`Unit::FleetOutput`].
+fn fleet_output_reads(stages: &Stages, name: &FleetName) -> Vec<Key> {
+    let mut keys = Vec::new();
+    keys.extend([Key::ProxyFleet, Key::Consent, Key::Fleet, Key::Ports].map(|key| key(name.clone())));
+    keys.extend(name.gateway().map(Key::Placement));
+    keys.push(Key::Owners(HostKey::any(name)));
+    keys.extend(fleet_reads(name, stages.fleets.get(name)));
+
+    let Some(rules) = stages.fleets.get(name).and_then(FleetState::rules) else { return keys };
+    if let Some(server) = rules.global_auth.as_ref().and_then(|auth| auth.server.as_ref()) {
+        keys.extend(Key::shared_host(server));
+    }
+    for (_, id) in required_policies::references(&rules.settings.tenancy) {
+        let key = if id.kind() == ObjectKind::Gateway { Key::Parent(id) } else { Key::RoutePolicy(id.key().clone()) };
+        keys.push(key);
+    }
+    keys
+}
+
+/// Returns the reads of [`Unit::Parse`].
+fn parse_reads(cluster: &ClusterState, key: &NamespacedName) -> Vec<Key> {
+    let Some(ingress) = cluster.ingress(key) else { return vec![Key::Ingress(key.clone())] };
+
+    let mut keys = Vec::new();
+    keys.extend(class::fleet_name(cluster, ingress).map(Key::Fleet));
+    keys.push(match class::choice(ingress) {
+        ClassChoice::Named(name) => Key::Class(name.into()),
+        ClassChoice::Default => Key::DefaultClass,
+    });
+    keys.push(Key::Ingress(key.clone()));
+    keys
+}
+
+/// Returns the reads of [`Unit::Tls`].
+fn tls_reads(stages: &Stages, key: &NamespacedName) -> Vec<Key> {
+    let Some(parsed) = stages.parsed(key) else { return vec![Key::Parsed(key.clone())] };
+
+    let mut keys = Vec::new();
+    keys.extend(parsed.secrets().map(Key::Certificate));
+    keys.extend(parsed.grantable_secrets().filter_map(|(from, secret)| Key::grants_for(from, secret)));
+    keys.extend(parsed.fleet.clone().map(Key::Fleet));
+    keys.extend(annotation_reads(parsed));
+    if !parsed.canary_routes.is_empty() || parsed.annotations.routing.passthrough {
+        keys.extend(parsed.services().flat_map(target_reads));
+    }
+    keys.push(Key::Parsed(key.clone()));
+    keys
+}
+
+/// Returns the reads of [`Unit::Alias`].
+fn alias_reads(stages: &Stages, key: &HostKey) -> Vec<Key> {
+    let mut keys = Vec::new();
+    keys.extend([Key::AliasClaims(key.clone()), Key::Host(key.clone())]);
+
+    for AliasClaim { host, .. } in stages.alias_claims.get(key).into_iter().flat_map(SmallMap::keys) {
+        if let Some(tls) = stages.hosts.get(host).and_then(|state| state.tls.as_ref()) {
+            keys.extend(tls.certificates.iter().map(certificate::secret_of).map(Key::Coverage));
+        }
+        keys.push(Key::Host(host.clone()));
+    }
+    keys
+}
+
+/// Returns the reads of [`Unit::Host`].
+fn host_reads(stages: &Stages, key: &HostKey) -> Vec<Key> {
+    let mut keys = Vec::new();
+    keys.extend([Key::Fleet(key.fleet.clone()), Key::Claims(key.clone())]);
+    keys.extend(key.parent().map(Key::Host));
+    keys.extend(stages.wider_hosts(key).into_iter().map(Key::Owners));
+
+    let rules = stages.fleets.get(&key.fleet).and_then(FleetState::rules);
+    if rules.is_some_and(|rules| rules.domains.find(&key.domain).reads_labels()) {
+        keys.extend(stages.claiming_namespaces(key).map(|namespace| Key::Namespace(namespace.into())));
+    }
+    keys
+}
+
+/// Returns the reads of [`Unit::Output`] and [`Unit::Canary`].
+fn output_reads(stages: &Stages, key: &NamespacedName) -> Vec<Key> {
+    let mut keys = Vec::new();
+    keys.extend([Key::Decisions(key.clone()), Key::Parsed(key.clone()), Key::Tls(key.clone())]);
+
+    let Some(parsed) = stages.parsed(key) else { return keys };
+    keys.extend(parsed.fleet.clone().map(Key::Fleet));
+    for host in parsed.hosts() {
+        let names = stages.hosts.get(&host).into_iter().flat_map(|state| state.modes().names.keys());
+        keys.extend(names.map(|name| Key::Alias(host.with(name))));
+        keys.push(Key::Host(host));
+    }
+
+    let auth_servers = parsed.annotations.access.external.iter().flat_map(|auth| &auth.server);
+    keys.extend(auth_servers.filter_map(Key::shared_host));
+    keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot.into())));
+    keys.extend(parsed.services().flat_map(target_reads));
+    keys
 }
 
 fn target_reads(service: NamespacedName) -> [Key; 2] {
@@ -299,10 +326,12 @@ pub(crate) fn class_reads(cluster: &ClusterState, name: &FleetName) -> Vec<Key> 
     let classes = cluster.classes().filter(|class| matches!(class, Object::IngressClass(_)));
     let named = classes.filter(|class| fleet::named_by(settings, class).as_ref() == Some(name));
     let mut keys: Vec<Key> = named.map(|class| Key::Class(class.key().name.clone())).collect();
+
     let default = cluster.default_class().map(|class| Key::Class(class.metadata.name().into()));
     if default.is_some_and(|default| keys.contains(&default)) {
         keys.push(Key::DefaultClass);
     }
+
     if settings.builtin_classes && *name == settings.default_fleet && cluster.class(BUILTIN_CLASS).is_none() {
         keys.push(Key::Class(BUILTIN_CLASS.into()));
     }

@@ -24,8 +24,16 @@ pub(crate) struct NamespaceClaims {
     roots: usize,
     /// The sum of [`HostClaim::size`].
     pub(crate) size: usize,
-    /// The claims with TLS, by whether they lack a rule and then by the source of their certificates.
-    tls: SmallMap<(bool, Source, Claimant), Vec<CertificateName>>,
+    /// The claims with TLS.
+    tls: SmallMap<TlsRank, Vec<CertificateName>>,
+}
+
+/// The rank of a claim with TLS. The best sorts first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TlsRank {
+    lacks_rule: bool,
+    source: Source,
+    claimant: Claimant,
 }
 
 /// Where a claim gets its certificates. The best source sorts first.
@@ -59,11 +67,17 @@ impl NamespaceClaims {
     /// Returns the claim that decides TLS. A claim without a rule must not change TLS for the rules of others, except
     /// that its Secret makes ACME unnecessary.
     pub(crate) fn tls(&self) -> Option<(&Claimant, &Vec<CertificateName>)> {
-        let first @ ((without_rule, source, _), _) = self.tls.first()?;
-        let uses_acme = matches!(source, Source::Acme | Source::PendingAcme);
-        let with_secret = uses_acme.then(|| self.tls.iter().find(|((_, source, _), _)| *source == Source::Secret));
-        let ((.., claimant), certificates) = with_secret.flatten().unwrap_or(first);
-        (!without_rule || !self.has_rule()).then_some((claimant, certificates))
+        let (best, certificates) = self.tls.first()?;
+        if best.lacks_rule && self.has_rule() {
+            return None;
+        }
+
+        if matches!(best.source, Source::Acme | Source::PendingAcme)
+            && let Some((with_secret, certificates)) = self.tls.iter().find(|(rank, _)| rank.source == Source::Secret)
+        {
+            return Some((&with_secret.claimant, certificates));
+        }
+        Some((&best.claimant, certificates))
     }
 
     fn add(&mut self, claim: &HostClaim) {
@@ -89,14 +103,14 @@ impl NamespaceClaims {
     }
 }
 
-fn tls_rank(claim: &HostClaim, certificates: &[CertificateName]) -> (bool, Source, Claimant) {
+fn tls_rank(claim: &HostClaim, certificates: &[CertificateName]) -> TlsRank {
     let source = match (certificates.is_empty(), claim.uses_acme) {
         (false, false) => Source::Secret,
         (false, true) => Source::Acme,
         (true, true) => Source::PendingAcme,
         (true, false) => Source::None,
     };
-    (!claim.has_rule, source, claim.claimant.clone())
+    TlsRank { lacks_rule: !claim.has_rule, source, claimant: claim.claimant.clone() }
 }
 
 impl HostClaims {
@@ -160,6 +174,7 @@ impl Claims {
     pub(crate) fn remove_host(&mut self, key: &HostKey, claim: &HostClaim) {
         let claimant = &claim.claimant;
         let Some(host) = self.hosts.get_mut(key) else { return };
+
         host.all.remove(claimant);
         if let Some(namespace) = host.by_namespace.get_mut(&claimant.source.namespace) {
             namespace.remove(claim);
@@ -167,6 +182,7 @@ impl Claims {
                 host.by_namespace.remove(&claimant.source.namespace);
             }
         }
+
         if host.all.is_empty() {
             self.hosts.remove(key);
         }

@@ -219,19 +219,28 @@ impl PortClaimIndex {
     pub(crate) fn add(&mut self, entry: &PortEntry) {
         let PortEntry { host, port, claim, claimed_by } = entry.clone();
         let claims = self.0.or_default(&host).or_default(port);
+
         match claimed_by {
-            ClaimedBy::Listener(id, value) => drop(claims.listeners.insert(Box::new((claim, id)), value)),
-            ClaimedBy::Route(group, precedence) => drop(claims.routes.or_default(group).insert(claim, precedence)),
+            ClaimedBy::Listener(id, listener) => {
+                claims.listeners.insert(Box::new((claim, id)), listener);
+            }
+            ClaimedBy::Route(group, precedence) => {
+                claims.routes.or_default(group).insert(claim, precedence);
+            }
         }
     }
 
     pub(crate) fn remove(&mut self, entry: &PortEntry) {
         let PortEntry { host, port, claim, claimed_by } = entry.clone();
         let Some(claims) = self.0.get_mut(&host).and_then(|ports| ports.get_mut(&port)) else { return };
+
         match claimed_by {
-            ClaimedBy::Listener(id, _) => drop(claims.listeners.remove(&(claim, id))),
+            ClaimedBy::Listener(id, _) => {
+                claims.listeners.remove(&(claim, id));
+            }
             ClaimedBy::Route(group, _) => claims.routes.remove_nested(&group, &claim),
         }
+
         if claims.listeners.is_empty() && claims.routes.is_empty() {
             self.0.remove_nested(&host, &port);
         }

@@ -36,12 +36,14 @@ impl HostOwners {
 
     /// Returns the rows for the owner table, each with its namespace.
     pub(crate) fn rows(&self) -> impl Iterator<Item = (Scope, &str)> {
-        let owners =
-            self.scopes.iter().filter_map(|(scope, one)| Some((*scope, &*one.as_ref().as_ref().ok()?.namespace)));
-        let routes = self
-            .ports
-            .iter()
-            .filter_map(|(port, (_, one))| Some((Scope::Routes(*port), one.route_owner.as_ref()?.namespace())));
+        let owners = self.scopes.iter().filter_map(|(scope, ownership)| {
+            let owner = ownership.as_ref().as_ref().ok()?;
+            Some((*scope, &*owner.namespace))
+        });
+        let routes = self.ports.iter().filter_map(|(name, (_, port))| {
+            let route = port.route_owner.as_ref()?;
+            Some((Scope::Routes(*name), route.namespace()))
+        });
         owners.chain(routes)
     }
 }
@@ -137,6 +139,8 @@ impl<'a> Grants<'a> {
         }
     }
 
+    /// Returns whether the owner delegates `host` through the listener of `group`. A listener without a hostname
+    /// delegates only the catch-all.
     fn delegates_on(&self, host: &Domain, group: &RouteGroup) -> bool {
         self.is_owner(group.listener.namespace()) && (host.is_any() || !group.host.is_any())
     }
@@ -162,10 +166,12 @@ impl<'a> Grants<'a> {
         if self.is_assigned_explicitly {
             return false;
         }
+
         let is_delegated = group.is_listener_open && (self.has_one_gateway || self.delegates_on(host, group));
         is_delegated || !self.is_trusted(&group.namespace) || (self.shares_hosts && !group.is_stream)
     }
 
+    /// Returns whether the host is not assigned, in a fleet that shares its hosts or belongs to one Gateway.
     fn is_open_to_all(&self) -> bool {
         (self.shares_hosts || self.has_one_gateway) && !self.ownership.as_ref().is_ok_and(|owner| owner.is_assigned)
     }
@@ -206,9 +212,10 @@ impl<'a> Contest<'a> {
     /// Also returns the namespaces whose routes are served.
     pub(crate) fn decide(&self) -> (PortOwner, BTreeSet<&'a str>) {
         let winner = self.winner();
+        let fallback = if winner.is_none() && self.is_default_port { self.fallback() } else { None };
         let mut port = PortOwner {
-            fallback: if winner.is_none() && self.is_default_port { self.fallback() } else { None },
             winner,
+            fallback,
             listeners: SmallMap::default(),
             refusal: Conflict::of(self.grants.ownership),
             route_owner: None,
@@ -217,6 +224,8 @@ impl<'a> Contest<'a> {
             stream_route: None,
             recipients: Vec::new(),
         };
+
+        // Each step reads the decisions of those before it.
         self.decide_listeners(&mut port);
         for (group, _) in self.claims.route_groups() {
             if let Some(decision) = self.decide_wider_listener(&port, group) {
@@ -224,6 +233,7 @@ impl<'a> Contest<'a> {
             }
         }
         let served = self.decide_routes(&mut port);
+
         let of_ingress = port.winner.iter().filter(|winner| winner.claim.kind == ClaimKind::Ingress);
         let recipients = of_ingress.map(|winner| winner.claim.namespace()).chain(served.iter().copied());
         port.recipients = recipients.take(2).map(str::to_owned).collect();
@@ -233,25 +243,43 @@ impl<'a> Contest<'a> {
     /// The oldest claim of the owner wins, or else that of a non-owner. A listener isolates the routes of wider ones.
     fn winner(&self) -> Option<Winner> {
         let ingress = self.ingress.clone().map(|claim| Winner { is_non_owner: false, claim, listener_host: None });
-        let is_below_wildcard = self.next_wider().is_some_and(|wider| !wider.domain.is_any());
-        let listeners = self.claims.listeners().filter_map(|(claim, id, listener)| {
-            let is_non_owner = !self.grants.is_trusted(id.namespace());
-            let may_win = !is_non_owner || (self.admits_listener(id, listener) && !is_below_wildcard);
-            may_win.then(|| Winner { is_non_owner, claim: claim.clone(), listener_host: Some(self.domain.clone()) })
-        });
-        let routes = self.claims.route_groups().filter_map(|(group, claim)| {
-            let may_win = self.inherited(group)?.holds_host() && self.admits_routes(group);
-            let is_non_owner = !self.grants.is_trusted(&group.namespace);
-            may_win.then(|| Winner { is_non_owner, claim: claim.clone(), listener_host: Some(group.host.clone()) })
-        });
-        let listener = listeners.min();
-        let best = [ingress, listener.clone(), routes.min()].into_iter().flatten().min()?;
-        match listener {
-            Some(listener) if best.claim.kind == ClaimKind::Route && listener.is_non_owner == best.is_non_owner => {
-                Some(listener)
-            }
-            _ => Some(best),
+        let listener = self.best_listener();
+        let route = self.best_route();
+        let best = [ingress, listener.clone(), route].into_iter().flatten().min()?;
+
+        // Isolation ignores age, but the listener of a non-owner does not displace the routes of the owner.
+        if let Some(listener) = listener
+            && best.claim.kind == ClaimKind::Route
+            && listener.is_non_owner == best.is_non_owner
+        {
+            return Some(listener);
         }
+        Some(best)
+    }
+
+    /// Returns the best of the listeners for exactly this host that may win.
+    fn best_listener(&self) -> Option<Winner> {
+        let is_below_wildcard = self.next_wider().is_some_and(|wider| !wider.domain.is_any());
+        let candidates = self.claims.listeners().filter_map(|(claim, id, listener)| {
+            let is_non_owner = !self.grants.is_trusted(id.namespace());
+            if is_non_owner && (!self.admits_listener(id, listener) || is_below_wildcard) {
+                return None;
+            }
+            Some(Winner { is_non_owner, claim: claim.clone(), listener_host: Some(self.domain.clone()) })
+        });
+        candidates.min()
+    }
+
+    /// Returns the best of the routes on wider listeners that may win.
+    fn best_route(&self) -> Option<Winner> {
+        let candidates = self.claims.route_groups().filter_map(|(group, claim)| {
+            if !self.inherited(group)?.holds_host() || !self.admits_routes(group) {
+                return None;
+            }
+            let is_non_owner = !self.grants.is_trusted(&group.namespace);
+            Some(Winner { is_non_owner, claim: claim.clone(), listener_host: Some(group.host.clone()) })
+        });
+        candidates.min()
     }
 
     /// Returns what would serve the host if nothing claimed it, apart from wildcards that its owner does not trust.
@@ -277,16 +305,22 @@ impl<'a> Contest<'a> {
     /// wildcard.
     fn admits_routes(&self, group: &RouteGroup) -> bool {
         let namespace = &*group.namespace;
+        if self.grants.is_trusted(namespace) {
+            return true;
+        }
+
         let is_delegate =
             self.grants.delegates.contains(namespace) && self.grants.is_trusted(group.listener.namespace());
-        let is_non_owner = is_delegate || self.grants.shares_with(namespace, group.is_stream);
-        self.grants.is_trusted(namespace) || (is_non_owner && self.keeps_listener(group))
+        let has_grant = is_delegate || self.grants.shares_with(namespace, group.is_stream);
+        has_grant && self.keeps_listener(group)
     }
 
     /// Returns the decision of a wider listener for this host, before other claims for it are considered.
     fn inherited(&self, group: &RouteGroup) -> Option<Decision> {
         let at = self.wider.iter().position(|wider| *wider.domain == group.host)?;
         let decision = self.wider[at].port.listeners.get(&group.listener)?;
+
+        // A more specific wildcard listener of the same owner takes the requests.
         let isolates =
             |winner: &Winner| self.grants.has_one_gateway || winner.claim.namespace() == group.listener.namespace();
         match self.wider[..at].iter().find(|wider| wider.port.listener().is_some_and(isolates)) {
@@ -305,33 +339,49 @@ impl<'a> Contest<'a> {
 
     /// Merges the listeners that agree with the winning one, at most one per Gateway.
     fn decide_listeners(&self, port: &mut PortOwner) {
-        let winner = port.listener().map(|winner| winner.claim.clone());
-        let first = self.claims.listeners().find(|(claim, ..)| Some(*claim) == winner.as_ref());
+        let winning_claim = port.listener().map(|winner| &winner.claim);
+        let winner = self.claims.listeners().find(|(claim, ..)| Some(*claim) == winning_claim);
+
+        // The winner goes first. It is not the oldest if a non-owner is older.
         let mut merged: Vec<&ListenerId> = Vec::new();
-        // The winner is not the oldest if a non-owner is older.
-        for (_, id, listener) in first.into_iter().chain(self.claims.listeners()) {
+        for (_, id, listener) in winner.into_iter().chain(self.claims.listeners()) {
             if port.listeners.contains(id) {
                 continue;
             }
-            let joins = |(_, first_id, first): &(_, &ListenerId, &ListenerClaim)| {
-                let may_merge = first_id.namespace() == id.namespace()
-                    || self.grants.shares_with(id.namespace(), listener.mode.is_stream());
-                may_merge && first.mode == listener.mode
-            };
-            let decision = match (first.filter(joins), merged.iter().find(|other| other.gateway == id.gateway)) {
-                (None, _) => Contest::lost(port, self.admits_listener(id, listener)),
-                (_, Some(sibling)) => Decision::Lost(Conflict::Older(sibling.parent.clone())),
-                (Some((claim, _, first)), _) if first.validation != listener.validation => {
-                    Decision::Incompatible(claim.source.clone())
-                }
-                _ if listener.is_valid => Decision::Serves,
-                _ => Decision::Invalid,
-            };
+
+            let decision = self.decide_listener(port, winner, &merged, id, listener);
             if decision.holds_host() {
                 merged.push(id);
             }
             port.listeners.insert(id.clone(), decision);
         }
+    }
+
+    /// Decides whether a listener joins the winning one and those that are `merged` with it.
+    fn decide_listener(
+        &self,
+        port: &PortOwner,
+        winner: Option<(&Claim, &ListenerId, &ListenerClaim)>,
+        merged: &[&ListenerId],
+        id: &ListenerId,
+        listener: &ListenerClaim,
+    ) -> Decision {
+        let lost = || Contest::lost(port, self.admits_listener(id, listener));
+        let Some((winning_claim, winning_id, winning_listener)) = winner else { return lost() };
+
+        let may_merge = winning_id.namespace() == id.namespace()
+            || self.grants.shares_with(id.namespace(), listener.mode.is_stream());
+        if !may_merge || winning_listener.mode != listener.mode {
+            return lost();
+        }
+        if let Some(sibling) = merged.iter().find(|other| other.gateway == id.gateway) {
+            return Decision::Lost(Conflict::Older(sibling.parent.clone()));
+        }
+        if winning_listener.validation != listener.validation {
+            return Decision::Incompatible(winning_claim.source.clone());
+        }
+
+        if listener.is_valid { Decision::Serves } else { Decision::Invalid }
     }
 
     /// Returns `None` if the listener of `group` is not wider than the host, or if its decision stays as it is.
@@ -341,6 +391,8 @@ impl<'a> Contest<'a> {
         if is_winner || !decision.holds_host() {
             return Some(decision);
         }
+
+        // Within one namespace or Gateway, a more specific listener is not a conflict.
         let is_sibling = |winner: &Winner| {
             let mut own = port.listeners.keys().filter(|id| id.parent == winner.claim.source);
             winner.claim.namespace() == group.listener.namespace() || own.any(|id| id.gateway == group.listener.gateway)
@@ -348,34 +400,58 @@ impl<'a> Contest<'a> {
         if port.listener().is_some_and(is_sibling) {
             return Some(Decision::Isolated(self.domain.clone()));
         }
+
+        // A listener can have several groups. One that is not admitted does not replace the decision of another.
         let is_admitted = self.admits_routes(group);
-        (is_admitted || !port.listeners.contains(&group.listener)).then(|| Contest::lost(port, is_admitted))
+        if !is_admitted && port.listeners.contains(&group.listener) {
+            return None;
+        }
+        Some(Contest::lost(port, is_admitted))
     }
 
+    /// Returns the namespaces whose routes are served.
     fn decide_routes(&self, port: &mut PortOwner) -> BTreeSet<&'a str> {
         let holds = |group: &RouteGroup| port.listeners.get(&group.listener).is_some_and(Decision::holds_host);
         let mut served: Vec<_> =
             self.claims.route_groups().filter(|(group, _)| holds(group) && self.admits_routes(group)).collect();
-        let Some(&(any, _)) = served.first() else { return BTreeSet::new() };
+        let Some(&(first, _)) = served.first() else { return BTreeSet::new() };
+
+        // Unless namespaces share the catch-all, only one has routes on it, and gets a row in the owner table.
         let Grants { shares_hosts, has_one_gateway, .. } = *self.grants;
-        let has_row = self.domain.is_any() && !has_one_gateway && (any.is_stream || !shares_hosts);
-        let ranked = served.iter().map(|(group, claim)| (self.route_holder != Some(&group.namespace), *claim));
-        if has_row && let Some((_, oldest)) = ranked.min() {
-            served.retain(|(group, _)| group.namespace == oldest.namespace());
-            let source = oldest.source.clone();
-            port.refusal = Conflict::Owned { namespace: oldest.namespace().into(), source, wildcard: None };
-            port.route_owner = Some(oldest.clone());
+        let has_row = self.domain.is_any() && !has_one_gateway && (first.is_stream || !shares_hosts);
+        if has_row && let Some(owner) = self.route_owner(&served) {
+            served.retain(|(group, _)| group.namespace == owner.namespace());
+            let source = owner.source.clone();
+            port.refusal = Conflict::Owned { namespace: owner.namespace().into(), source, wildcard: None };
+            port.route_owner = Some(owner.clone());
         }
+
+        let falls_through = self.grants.is_open_to_all() || self.grants.delegates_on(self.domain, first);
+        port.is_exclusive = has_row || !falls_through || !(has_one_gateway || self.keeps_listener(first));
         port.is_shared = served.iter().any(|(group, _)| self.grants.admits_others(self.domain, group));
-        let falls_through = self.grants.is_open_to_all() || self.grants.delegates_on(self.domain, any);
-        port.is_exclusive = has_row || !falls_through || !(has_one_gateway || self.keeps_listener(any));
-        let streams =
-            served.iter().filter(|(group, _)| group.is_stream).flat_map(|(group, _)| self.claims.routes(group));
-        let stream = streams.map(|(claim, precedence)| (Reverse(precedence), claim)).min();
-        port.stream_route = stream.map(|(_, claim)| claim.source.clone());
+        port.stream_route = self.stream_route(&served);
+
         served.iter().map(|(group, _)| &*group.namespace).collect()
     }
 
+    /// Returns the oldest route of the namespace in the owner table, or else the oldest of all.
+    fn route_owner(&self, served: &[(&RouteGroup, &'a Claim)]) -> Option<&'a Claim> {
+        let (_, claim) = served.iter().min_by_key(|(group, claim)| {
+            let is_holder = self.route_holder == Some(&group.namespace);
+            (!is_holder, *claim)
+        })?;
+        Some(claim)
+    }
+
+    /// See [`PortOwner::stream_route`].
+    fn stream_route(&self, served: &[(&RouteGroup, &Claim)]) -> Option<ObjectId> {
+        let groups = served.iter().filter(|(group, _)| group.is_stream);
+        let routes = groups.flat_map(|(group, _)| self.claims.routes(group));
+        let (claim, _) = routes.min_by_key(|&(claim, precedence)| (Reverse(precedence), claim))?;
+        Some(claim.source.clone())
+    }
+
+    /// See [`PortOwner::fallback`].
     fn fallback(&self) -> Option<Fallback> {
         let reaches_others = match (self.grants.ownership, self.assignment) {
             (Ok(_), _) if self.grants.is_open_to_all() => false,
@@ -387,9 +463,13 @@ impl<'a> Contest<'a> {
         if !reaches_others {
             return None;
         }
+
         let is_trusted = |winner: &Winner| self.grants.is_trusted(winner.claim.namespace());
         let listener = self.wider.iter().find(|wider| wider.port.listener().is_some_and(is_trusted));
-        Some(listener.map_or(Fallback::Nothing, |wider| Fallback::TrustedRoutes(wider.domain.clone())))
+        match listener {
+            Some(wider) => Some(Fallback::TrustedRoutes(wider.domain.clone())),
+            None => Some(Fallback::Nothing),
+        }
     }
 
     /// Returns whether a namespace that is not trusted would get the requests, or decide what happens to them.
@@ -399,15 +479,20 @@ impl<'a> Contest<'a> {
                 return true;
             }
             let Some(winner) = &port.winner else { continue };
+
+            // The wildcard belongs to a namespace that the owner of the host does not trust.
             let namespace = ownership.as_ref().map_or("", |owner| &owner.namespace);
             if !domain.is_any() && !is_trusted(namespace) && self.grants.ownership.is_ok() {
                 return true;
             }
+
             // The owner may have delegated a wildcard of its own.
             let is_own = !domain.is_any() && self.grants.is_owner(namespace);
             if !is_own && (port.recipients.len() > 1 || !port.recipients.iter().all(|one| is_trusted(one))) {
                 return true;
             }
+
+            // Requests continue to the next wider host only from routes that are not exclusive.
             if port.is_exclusive || winner.claim.kind != ClaimKind::Route {
                 return false;
             }

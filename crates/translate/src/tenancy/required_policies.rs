@@ -36,9 +36,9 @@ pub(crate) fn references(tenancy: &Tenancy) -> Vec<(String, ObjectId)> {
     for (at, entry) in tenancy.required_policies.iter().enumerate() {
         let field = |name| format!("spec.settings.tenancy.requiredPolicies[{at}].{name}");
         all.push((field("policy"), ObjectId::new(ObjectKind::RoutePolicy, name(&entry.policy))));
-        all.extend(
-            entry.gateway.iter().map(|gateway| (field("gateway"), ObjectId::new(ObjectKind::Gateway, name(gateway)))),
-        );
+        if let Some(gateway) = &entry.gateway {
+            all.push((field("gateway"), ObjectId::new(ObjectKind::Gateway, name(gateway))));
+        }
     }
     all
 }

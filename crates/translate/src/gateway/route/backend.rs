@@ -10,13 +10,16 @@ use crate::gateway::grant;
 use crate::gateway::problem::Problem;
 use crate::model::{BackendRef, Finding, SharedResources};
 use crate::objects::{NamespacedName, Namespaces, ObjectId, ObjectKind, PolicyBackendAddress, ServicePort};
-use crate::references::backend::ServiceInfo;
+use crate::references::backend::{ExternalNames, ServiceInfo};
 use crate::references::pool::{self, PoolOptions};
 
 /// Returns the Service that a route refers to, or `None` for another kind.
 pub(super) fn service(route: &ObjectId, reference: &ServiceReference) -> Option<NamespacedName> {
     let kind = grant::core_kind(reference.group.as_deref(), reference.kind.as_deref(), "Service");
-    (kind == Some("Service")).then(|| grant::target(route, reference.namespace.as_deref(), &reference.name))
+    if kind != Some("Service") {
+        return None;
+    }
+    Some(grant::target(route, reference.namespace.as_deref(), &reference.name))
 }
 
 /// The certificate that a Gateway presents to backends. It is `Some(None)` if that is not usable.
@@ -132,7 +135,8 @@ impl<'a> Backends<'a> {
         // An external name could point at a Service in another namespace without a grant (CVE-2021-25740). The owner of
         // the Service chooses it, so that namespace needs the permission.
         let is_allowed = self.external_names.is_some_and(|allowed| allowed.contains(&name.namespace));
-        if let Some((external, why)) = info.refused_external_name(!is_allowed) {
+        let external_names = if is_allowed { ExternalNames::Allowed } else { ExternalNames::Refused };
+        if let Some((external, why)) = info.refused_external_name(external_names) {
             let message = format!("Service {name} has the ExternalName {external:?}, which is not allowed: {why}");
             return Err(Problem::new("InvalidKind", field, message));
         } else if info.external.is_some() && traffic == Traffic::Udp {

@@ -107,19 +107,29 @@ impl Access {
 
     /// Returns whether `self` enforces every control of `other` and adds no way to bypass them.
     pub(crate) fn includes(&self, other: &Access) -> bool {
-        fn has<T: PartialEq>(own: &Option<T>, other: &Option<T>, and_no_more: bool) -> bool {
-            own == other || (other.is_none() && !and_no_more)
+        fn keeps<T: PartialEq>(own: &Option<T>, other: &Option<T>) -> bool {
+            own == other || other.is_none()
         }
-        let asks = other.allow.is_some() || other.basic.is_some() || other.external.is_some();
-        let any = asks && self.satisfy == Satisfy::Any;
-        !other.restricts_clients()
-            || (other.policies.iter().all(|policy| self.policies.contains(policy))
-                && has(&self.deny, &other.deny, false)
-                && has(&self.client_certificates, &other.client_certificates, false)
-                && has(&self.allow, &other.allow, any)
-                && has(&self.basic, &other.basic, any)
-                && has(&self.external, &other.external, any)
-                && (!any || other.satisfy == Satisfy::Any))
+
+        if !other.restricts_clients() {
+            return true;
+        }
+
+        // `satisfy` does not apply to these.
+        let keeps_mandatory = other.policies.iter().all(|policy| self.policies.contains(policy))
+            && keeps(&self.deny, &other.deny)
+            && keeps(&self.client_certificates, &other.client_certificates);
+        if !keeps_mandatory {
+            return false;
+        }
+
+        // With `satisfy: any`, an additional control is a way to bypass the others.
+        let has_control = other.allow.is_some() || other.basic.is_some() || other.external.is_some();
+        if has_control && self.satisfy == Satisfy::Any {
+            let has_same = self.allow == other.allow && self.basic == other.basic && self.external == other.external;
+            return has_same && other.satisfy == Satisfy::Any;
+        }
+        keeps(&self.allow, &other.allow) && keeps(&self.basic, &other.basic) && keeps(&self.external, &other.external)
     }
 
     /// Returns whether any client can be denied. An allow list of all addresses, as on ACME solvers, denies none.
@@ -267,8 +277,11 @@ fn limits(reader: &mut Reader<'_>) -> Option<Limits> {
     let rates: Vec<Rate> = [rate(&a::LIMIT_RPS, 1), rate(&a::LIMIT_RPM, 60)].into_iter().flatten().collect();
     let concurrent = reader.take(&a::LIMIT_CONNECTIONS).filter(|most| *most > 0);
     let exempt = either(reader, &a::LIMIT_ALLOWLIST, &a::LIMIT_WHITELIST).unwrap_or_default();
-    let any = !rates.is_empty() || concurrent.is_some();
-    any.then_some(Limits {
+    if rates.is_empty() && concurrent.is_none() {
+        return None;
+    }
+
+    Some(Limits {
         rates,
         concurrent,
         exempt,
@@ -305,6 +318,7 @@ fn origins(reader: &mut Reader<'_>) -> Option<Vec<String>> {
         // Splitting at a stray space would allow another site, such as `https://shop.co` for `https://shop.co m`.
         let valid =
             reader.valid_entries(&a::CORS_ALLOW_ORIGIN, |c| c == ',').into_iter().filter(|origin| origin != "*");
-        Some(Vec::from_iter(valid.take(KEPT_MAX))).filter(|origins| !origins.is_empty())
+        let origins = Vec::from_iter(valid.take(KEPT_MAX));
+        if origins.is_empty() { None } else { Some(origins) }
     })
 }

@@ -46,19 +46,25 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     if existing.first.is_none() {
         return Some(AliasState::Lost(existing.conflict()));
     }
+
     let is_own = |claim: &&AliasClaim| existing.belongs_to(&claim.claimant.source.namespace);
     let own_claim = if existing.has_rule { None } else { alias_claims.find(is_own) };
     let Some(claim) = own_claim else {
         let with_rule = if existing.has_rule { existing.first.as_ref() } else { None };
         return Some(AliasState::Taken(with_rule.unwrap_or(&existing.owner.source).clone()));
     };
+
     let host = view.host(&claim.host)?;
     let listed = existing.tls.clone().filter(|tls| !tls.certificates.is_empty() && tls.inherited.is_none());
     // If the Secret of the host is unusable, the alias must keep redirecting to HTTPS, as the host does.
     let unusable = || host.tls.clone().filter(|tls| tls.certificates.is_empty());
     let tls = listed.or_else(|| covering(view, host, &key.domain)).or_else(|| existing.tls.clone()).or_else(unusable);
-    let copied = claim.kind.copies_routes().then(|| Modes { names: BTreeMap::new(), ..host.modes().clone() });
-    let modes = copied.and_then(Modes::boxed);
+
+    let modes = if claim.kind.copies_routes() {
+        Modes { names: BTreeMap::new(), ..host.modes().clone() }.boxed()
+    } else {
+        None
+    };
     let state = HostState {
         ports: existing.ports,
         lost_to: existing.lost_to.clone(),
@@ -75,5 +81,5 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
 fn covering(view: &dyn HostView, host: &HostState, name: &Domain) -> Option<HostTlsChoice> {
     let mut tls = host.tls.clone()?;
     tls.certificates.retain(|certificate| view.covers(&certificate::secret_of(certificate), name));
-    (!tls.certificates.is_empty()).then_some(tls)
+    if tls.certificates.is_empty() { None } else { Some(tls) }
 }

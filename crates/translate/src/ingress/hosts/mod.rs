@@ -140,6 +140,7 @@ pub(crate) fn decide(
         modes: decide_modes(view, key, &owner.source.namespace, is_allowed),
         owner,
     };
+
     for port in state.ports.listeners() {
         if let Some(winner) = owners.port(port).and_then(|port| port.winner.as_ref())
             && winner.claim.kind != ClaimKind::Ingress
@@ -153,9 +154,10 @@ pub(crate) fn decide(
 
 fn choose_tls(view: &dyn HostView, key: &HostKey, namespace: &str, own: &NamespaceClaims) -> Option<HostTlsChoice> {
     if let Some((claimant, certificates)) = own.tls() {
-        let source = (!certificates.is_empty()).then(|| claimant.source.clone());
+        let source = if certificates.is_empty() { None } else { Some(claimant.source.clone()) };
         return Some(HostTlsChoice { source, certificates: certificates.clone(), inherited: None });
     }
+
     // As in ingress-nginx, a host without TLS inherits it from its wildcard. This is limited to one namespace, so that
     // a tenant cannot change the TLS of another.
     let parent = key.parent()?;
@@ -174,16 +176,19 @@ fn decide_modes(
     let of_owner = claims.of(namespace);
     let mut requests = Cow::Borrowed(requests.unwrap_or(&none));
     let rules = view.rules(&key.fleet)?;
+
     let shared = rules.settings.tenancy.cross_namespace_paths && claims.is_shared();
     let size = if shared { claims.size() } else { of_owner.map_or(0, |claims| claims.size) };
     let mut modes = requests.get(namespace).map(|requests| Modes::of(requests, size)).unwrap_or_default();
+
     if shared {
         let has_root = of_owner.is_some_and(NamespaceClaims::has_root);
         let namespaces = claims.oldest_of_each_namespace().map(|claimant| &claimant.source.namespace);
         let excluded: BTreeSet<_> = namespaces.filter(|namespace| !is_allowed(namespace)).cloned().collect();
         for namespace in excluded.iter() {
-            drop(requests.to_mut().remove(namespace));
+            requests.to_mut().remove(namespace);
         }
+
         let mut reservations = Reservations::new(&requests, namespace, has_root, modes.regex.is_some());
         reservations.excluded = excluded;
         modes.reservations = Some(Box::new(reservations));

@@ -68,6 +68,7 @@ impl Modes {
         let regex = owner.oldest(Mode::Regex).map(|claimant| claimant.source.clone());
         let protected = owner.oldest(Mode::Protected).is_some();
         let mut modes = Modes { regex, app_root, protected, ..Modes::default() };
+
         modes.decide_passthrough(owner);
         if modes.passthrough.is_none()
             && let Some((claimant, request)) = owner.requests(Mode::ClientAuth).next()
@@ -77,6 +78,7 @@ impl Modes {
                 None => modes.closed = Some((claimant.source.clone(), Closure::ClientAuth)),
             }
         }
+
         modes.add_names(owner, size);
         modes
     }
@@ -84,14 +86,22 @@ impl Modes {
     /// Terminating TLS instead of a failed passthrough would serve the paths of other Ingresses, so the host closes.
     fn decide_passthrough(&mut self, owner: &NamespaceRequests) {
         let Some((passing, request)) = owner.requests(Mode::Passthrough).next() else { return };
+
+        // Passthrough would bypass the access control of an older Ingress.
         let older = || owner.requests(Mode::Protected).take_while(|(claimant, _)| *claimant < passing);
         if let Some((blocker, its)) = older().find(|(_, its)| !its.rejected).or_else(|| older().next()) {
             self.passthrough_blocked_by = Some(blocker.source.clone());
-            self.closed = its.rejected.then(|| (blocker.source.clone(), Closure::BlocksPassthrough));
-        } else {
-            let fails = request.rejected || request.lacks_passthrough_backend;
-            self.passthrough = (!request.rejected).then(|| passing.source.clone());
-            self.closed = fails.then(|| (passing.source.clone(), Closure::Passthrough));
+            if its.rejected {
+                self.closed = Some((blocker.source.clone(), Closure::BlocksPassthrough));
+            }
+            return;
+        }
+
+        if !request.rejected {
+            self.passthrough = Some(passing.source.clone());
+        }
+        if request.rejected || request.lacks_passthrough_backend {
+            self.closed = Some((passing.source.clone(), Closure::Passthrough));
         }
     }
 
@@ -102,8 +112,8 @@ impl Modes {
             for (domain, kind) in &request.names {
                 if self.names.len() < NAMES_MAX && !self.names.contains_key(domain) {
                     let fits = !kind.copies_routes() || copies.next().is_some();
-                    self.names
-                        .insert(domain.clone(), (claimant.clone(), if fits { *kind } else { AliasKind::Unavailable }));
+                    let kind = if fits { *kind } else { AliasKind::Unavailable };
+                    self.names.insert(domain.clone(), (claimant.clone(), kind));
                 }
             }
         }
@@ -111,6 +121,6 @@ impl Modes {
 
     /// Returns `None` if no mode is set.
     pub(super) fn boxed(self) -> Option<Box<Modes>> {
-        (self != *Modes::NONE).then(|| Box::new(self))
+        if self == *Modes::NONE { None } else { Some(Box::new(self)) }
     }
 }

@@ -43,15 +43,20 @@ impl Reservations {
     pub(super) fn new(requests: &HostRequests, owner: &str, owner_has_root: bool, regex_mode: bool) -> Reservations {
         let mut reservations = Reservations { owner_has_root, regex_mode, ..Reservations::default() };
         let is_owner = |claimant: &Claimant| &*claimant.source.namespace == owner;
+
+        // The first claim for a prefix reserves it: those of the owner go first, with its rejected ones last.
         let mut all: Vec<_> = requests.values().flat_map(|namespace| namespace.requests(Mode::Protected)).collect();
         all.sort_by_key(|(claimant, request)| (!is_owner(claimant), is_owner(claimant) && request.rejected, *claimant));
+
         for (claimant, request) in all {
             let non_owner = !is_owner(claimant);
             reservations.non_owner_protected |= non_owner;
+
             // Outside regex mode, an exact path has nothing below it.
             for path in request.protected.iter().filter(|path| regex_mode || !path.exact || !path.literal) {
                 let pattern = if regex_mode || !path.literal { path.pattern.as_ref() } else { None };
                 let prefix = pattern.map_or(&path.prefix, |(prefix, _)| prefix);
+
                 // The owner's `/` takes all requests of a non-owner's, which then has nothing to protect.
                 if !(non_owner && owner_has_root && prefix == "/") {
                     let served_by_owner = !non_owner && !request.rejected;
@@ -60,9 +65,11 @@ impl Reservations {
                     let entry = reservations.prefixes.entry(prefix.clone()).or_insert_with(reservation);
                     entry.has_default |= served_by_owner && path.is_default;
                 }
+
                 if non_owner && let Some((prefix, length)) = pattern {
-                    let trimmed = Some(prefix.trim_end_matches('/')).filter(|trimmed| !trimmed.is_empty());
-                    let patterns = reservations.patterns.entry(trimmed.unwrap_or("/").to_owned()).or_default();
+                    let trimmed = prefix.trim_end_matches('/');
+                    let key = if trimmed.is_empty() { "/" } else { trimmed };
+                    let patterns = reservations.patterns.entry(key.to_owned()).or_default();
                     patterns.push(ReservedPattern { claimant: claimant.clone(), length: *length });
                 }
             }

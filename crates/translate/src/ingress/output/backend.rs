@@ -8,7 +8,7 @@ use super::Builder;
 use crate::ingress::parse::Route;
 use crate::model::{BackendRef, Finding, reasons};
 use crate::objects::{NamespacedName, PortRef};
-use crate::references::backend::{PortMatch, ServiceInfo, Target};
+use crate::references::backend::{ExternalNames, PortMatch, ServiceInfo, Target};
 use crate::references::{self, ReferenceView};
 
 impl Builder<'_> {
@@ -31,11 +31,14 @@ impl Builder<'_> {
             let what = "ignored: no backend serves error pages; set default-backend";
             self.report_annotation("custom-http-errors", Finding::warning, reasons::ANNOTATION_IGNORED, what);
         }
-        let refuses = self.parsed.refuses_external_names;
-        let own = upstream.default_backend.as_ref().and_then(|name| self.pages("default-backend", name, None, refuses));
+        let external_names = self.parsed.external_names;
+        let own = upstream
+            .default_backend
+            .as_ref()
+            .and_then(|name| self.pages("default-backend", name, None, external_names));
         own.map(|target| (target, true)).or_else(|| {
             let (name, port) = upstream.fleet_backend.as_ref()?;
-            Some((self.pages("custom-http-errors", name, *port, false)?, false))
+            Some((self.pages("custom-http-errors", name, *port, ExternalNames::Allowed)?, false))
         })
     }
 
@@ -45,17 +48,16 @@ impl Builder<'_> {
         annotation: &str,
         name: &NamespacedName,
         number: Option<u16>,
-        refuses_external_names: bool,
+        external_names: ExternalNames,
     ) -> Option<Target> {
-        let found =
-            references::default_target(self.view, name, number, refuses_external_names).map_err(|(reason, why)| {
-                self.report_annotation(
-                    annotation,
-                    Finding::warning,
-                    reason,
-                    &format!("Service {name} {why}, so it cannot serve error pages"),
-                );
-            });
+        let found = references::default_target(self.view, name, number, external_names).map_err(|(reason, why)| {
+            self.report_annotation(
+                annotation,
+                Finding::warning,
+                reason,
+                &format!("Service {name} {why}, so it cannot serve error pages"),
+            );
+        });
         let target = found.ok()?;
         self.refers_to(name, target.port);
         Some(target)
@@ -83,7 +85,7 @@ impl Builder<'_> {
             self.report(Finding::note(reasons::PORT_BY_TARGET, port_field(), message));
         }
         self.refers_to(name, found.port);
-        if let Some((external, why)) = info.refused_external_name(self.parsed.refuses_external_names) {
+        if let Some((external, why)) = info.refused_external_name(self.parsed.external_names) {
             let message = format!("Service {name} points to {external:?}, which is not allowed: {why}");
             return Err(Finding::warning(reasons::EXTERNAL_NAME_REFUSED, field(), message));
         }

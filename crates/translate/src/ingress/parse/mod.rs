@@ -24,6 +24,7 @@ use crate::cluster::FleetName;
 use crate::collections::SmallMap;
 use crate::model::{Claimant, Finding, HostKey, reasons};
 use crate::objects::{Ingress, NamespacedName, PortRef, ProxySettings, QUARANTINED, Tenancy};
+use crate::references::backend::ExternalNames;
 use crate::tenancy::required_policies;
 
 /// A parsed Ingress of this controller.
@@ -37,8 +38,8 @@ pub(crate) struct Parsed {
     pub(crate) is_over_budget: bool,
     /// See [`config::Claims::closes_namespace`].
     pub(crate) closes_namespace: bool,
-    /// Whether the fleet refuses ExternalName Services as backends.
-    pub(crate) refuses_external_names: bool,
+    /// Whether the fleet allows ExternalName Services as backends.
+    pub(crate) external_names: ExternalNames,
     /// `None` if the fleet of the class is missing or invalid.
     pub(crate) fleet: Option<FleetName>,
     pub(crate) domains: SmallMap<Domain, DomainClaim>,
@@ -312,12 +313,15 @@ pub(crate) fn read(
     });
     let solves = |claim: &DomainClaim| !claim.routes.is_empty() && claim.routes.iter().all(Route::solves_acme);
     let decides_tls = annotations.routing.passthrough || annotations.access.client_certificates.is_some();
+    let external_names = match rules {
+        Some(rules) if !rules.settings.tenancy.external_names.contains(&key.namespace) => ExternalNames::Refused,
+        _ => ExternalNames::Allowed,
+    };
     let mut parsed = Parsed {
         is_solver: !decides_tls && domains.values().all(solves),
         is_over_budget: false,
         closes_namespace: false,
-        refuses_external_names: rules
-            .is_some_and(|rules| !rules.settings.tenancy.external_names.contains(&key.namespace)),
+        external_names,
         key: key.clone(),
         created: ingress.metadata.creation_timestamp,
         fleet,
