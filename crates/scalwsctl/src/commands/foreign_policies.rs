@@ -31,7 +31,7 @@ const ISTIO_ROOT: &str = "istio-system";
 /// The words in an annotation's name that configure access control, or attach an object that may.
 const PROTECTIVE_WORDS: &str = "auth authentication authorization oauth oidc jwt mtls waf wafv2 modsecurity allowlist \
     allow-list whitelist denylist deny-list blacklist blocklist inbound-cidrs middlewares plugins plugin-config \
-    policies backend-config tls-options";
+    policies backend-config tls-options security-groups snippet snippets";
 /// The maximum number of targets that one message names.
 const MAX_TARGETS: usize = 3;
 

@@ -7,13 +7,13 @@ use anyhow::Result;
 use manifests::display_path;
 use serde_json::Value;
 use translate::objects::WorkloadKind;
-use translate::{NamespacedName, ObjectId, ObjectKind};
+use translate::{DecodeError, NamespacedName, Object, ObjectId, ObjectKind};
 
 use super::metric_users::MetricUser;
 use super::{nginx_chart, other_gateways};
 use crate::client::cluster::text;
 use crate::repository::helm::Release;
-use crate::repository::{Cause, Repository, Unchecked, namespace_of};
+use crate::repository::{Cause, Repository, Unchecked, implemented_kind, kinds, namespace_of};
 
 const KINDS: [ObjectKind; 8] = [
     ObjectKind::Ingress,
@@ -83,6 +83,7 @@ impl Inventory {
             }
         }
         for (source, object) in objects {
+            inventory.unread.extend(describe_bad_kind(&object).map(|error| format!("{source}: {error}")));
             if let Err(error) = inventory.add_once(object) {
                 inventory.unread.push(format!("{source}: {error}"));
             }
@@ -167,6 +168,18 @@ impl Inventory {
         let raw = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
         Some(data.filter(|(_, value)| !value.is_null()).map(|(key, value)| (key.clone(), raw(value))).collect())
     }
+}
+
+/// Describes an object that would be left out because its kind is missing or mistyped.
+fn describe_bad_kind(object: &Value) -> Option<String> {
+    if implemented_kind(object).is_some() {
+        return None;
+    }
+    if text(&object["kind"]).is_empty() {
+        return Some("an object has no kind".to_owned());
+    }
+    let Err(DecodeError::UnknownKind { api_version, kind }) = Object::from_value(object.clone()) else { return None };
+    kinds::describe_typo(&api_version, &kind)
 }
 
 fn id(object: &Value) -> Option<ObjectId> {

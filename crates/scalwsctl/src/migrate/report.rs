@@ -170,7 +170,7 @@ impl Report {
             _ if !self.decisions.is_empty() => FAILED,
             // A mistyped class must not pass in CI.
             SUCCESS if self.objects.is_empty() => UNKNOWN,
-            SUCCESS if self.unrendered.iter().any(|release| strict || release.ingresses > 0) => UNKNOWN,
+            SUCCESS if !self.unrendered.is_empty() => UNKNOWN,
             code => code,
         }
     }

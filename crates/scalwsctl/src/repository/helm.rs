@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use manifests::display_path;
 use serde_json::Value;
 
+use super::kinds;
+use super::layout::is_kustomization;
 use super::shell::{directory_argument, quoted};
 use crate::client::cluster::{list, text};
 
@@ -41,12 +43,13 @@ pub(super) fn releases(
     document: &Value,
     documents: &[(PathBuf, Value)],
 ) -> Vec<Release> {
+    let may_be_values = !super::is_manifest(document) && !is_kustomization(file);
     let file = &display_path(file);
     let group = text(&document["apiVersion"]).split('/').next().unwrap_or_default();
     match (group, text(&document["kind"])) {
         ("helm.toolkit.fluxcd.io", "HelmRelease") => vec![flux(file, document, documents)],
         ("argoproj.io", "Application") => argo(file, document),
-        _ if !super::is_manifest(document) => vec![Release {
+        _ if may_be_values => vec![Release {
             reference: file.clone(),
             name: "RELEASE".to_owned(),
             namespace: "NAMESPACE".to_owned(),
@@ -166,7 +169,7 @@ impl Release {
         found
     }
 
-    /// Returns whether the values enable an Ingress or a route. Like [`Release::ingress_classes`], this is an estimate.
+    /// Returns whether the values enable an Ingress, route or policy. This too is an estimate.
     pub(crate) fn has_routes(&self) -> bool {
         has_routes(&self.values)
     }
@@ -194,6 +197,8 @@ fn find_ingresses<'a>(values: &'a Value, in_ingress: bool, found: &mut Vec<Optio
     };
     match values {
         Value::Array(items) => items.iter().for_each(|item| find_ingresses(item, in_ingress, found)),
+        // Charts take additional manifests as text.
+        Value::String(yaml) => found.extend(kinds::written_in(yaml).filter(|kind| kind == "Ingress").map(|_| None)),
         Value::Object(_) if values["enabled"] == false => {}
         // The backend of an Ingress is never a URL, but that of a tunnel is.
         Value::Object(_) if text(&values["service"]).contains(':') => {}
@@ -223,7 +228,21 @@ fn find_ingresses<'a>(values: &'a Value, in_ingress: bool, found: &mut Vec<Optio
 fn has_routes(values: &Value) -> bool {
     let mut ingresses = Vec::new();
     find_ingresses(values, false, &mut ingresses);
-    !ingresses.is_empty() || any_map(values, &|map| !list(&map["parentRefs"]).is_empty())
+    !ingresses.is_empty() || any_map(values, &is_route_or_policy)
+}
+
+/// Returns whether a map in the values describes a route or policy, or has a field that does.
+fn is_route_or_policy(map: &Value) -> bool {
+    let is_manifest = map["spec"].is_object() && kinds::affects_routing(text(&map["kind"]));
+    if is_manifest || !list(&map["parentRefs"]).is_empty() {
+        return true;
+    }
+
+    let has_manifest = |field: &Value| kinds::written_in(text(field)).any(|kind| kinds::affects_routing(&kind));
+    map.as_object().into_iter().flatten().any(|(key, field)| {
+        let is_enabled_route = key.to_ascii_lowercase().ends_with("route") && field["enabled"] == true;
+        is_enabled_route || has_manifest(field) || list(field).iter().any(has_manifest)
+    })
 }
 
 /// Returns whether an object that installs charts or generates objects has an Ingress or route in it.

@@ -3,27 +3,30 @@
 //! Unlike a manifest directory, a repository also has files that are not manifests, and sources that Helm, Kustomize or
 //! Flux turn into manifests. Nothing is rendered here: such a source is [`Unchecked`], and has the command for that.
 //!
+//! - `files`: reads the files.
 //! - `layout`: finds the charts, kustomizations and patches.
 //! - `helm`: finds Helm releases and their values.
+//! - `kinds`: finds and classifies kinds.
 //! - `variables`: finds values that a tool substitutes.
 //! - `shell`: formats the words of a command.
 
+mod files;
 pub(crate) mod helm;
+pub(crate) mod kinds;
 mod layout;
 pub(crate) mod shell;
 pub(crate) mod variables;
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use manifests::{FileBytes, ManifestError, RawDocument, display_path};
 use serde::Serialize;
 use serde_json::Value;
 use translate::{DecodeError, Object, ObjectKind};
 
-use crate::client::cluster::{list, text};
+use crate::client::cluster::text;
 use helm::Release;
 use layout::Layout;
 use shell::quoted;
@@ -37,6 +40,8 @@ pub(crate) struct Repository {
     pub(crate) files: usize,
     /// The number of files without a manifest, such as values files and playbooks.
     pub(crate) other_files: usize,
+    /// Whether the input has a chart or kustomization, and so is not applied as a whole.
+    pub(crate) has_tools: bool,
     /// The objects that can be checked as they are.
     pub(crate) manifests: Vec<Manifest>,
     pub(crate) unchecked: Vec<Unchecked>,
@@ -82,6 +87,7 @@ pub(crate) enum Cause {
     Variable,
     Patch,
     Overlay,
+    Resource,
     Encrypted,
     NginxValues,
 }
@@ -94,6 +100,7 @@ impl Cause {
             Cause::Variable => ("Variable", "has a variable"),
             Cause::Patch => ("Patch", "is a patch"),
             Cause::Overlay => ("Overlay", "depends on the overlay or chart that is built"),
+            Cause::Resource => ("Resource", "lists a resource that is not in the input"),
             Cause::Encrypted => ("Encrypted", "is encrypted"),
             Cause::NginxValues => ("NginxValues", "has settings of ingress-nginx, which may restrict access"),
         }
@@ -110,11 +117,7 @@ impl Unchecked {
 impl Repository {
     /// Reads files and directories, and standard input for `-`.
     pub(crate) fn read(paths: &[PathBuf]) -> Result<Repository> {
-        let mut files = BTreeMap::new();
-        for path in paths {
-            files.extend(read_path(path).with_context(|| format!("failed to read {}", path.display()))?);
-        }
-        Ok(Repository::from_files(&files))
+        Ok(Repository::from_files(&files::read(paths)?))
     }
 
     fn from_files(files: &BTreeMap<PathBuf, FileBytes>) -> Repository {
@@ -132,9 +135,13 @@ impl Repository {
         }
 
         let layout = Layout::of(&parsed);
+        repository.has_tools = layout.has_tools();
         let mut documents = Vec::new();
         for (file, raw) in parsed {
             documents.extend(repository.add_file(file, raw, &layout));
+        }
+        for file in &layout.incomplete {
+            repository.set_aside(file, Vec::new(), Cause::Resource, Value::Null, &layout);
         }
         repository.set_aside_overlays(&layout);
         repository.add_releases(&documents, &layout);
@@ -145,11 +152,7 @@ impl Repository {
     fn add_file(&mut self, file: &Path, raw: Vec<RawDocument<'_>>, layout: &Layout) -> Vec<(PathBuf, Value)> {
         // A condition or loop can span documents, so the whole file is a template.
         if raw.iter().any(|document| is_template(document, layout.is_chart_template(file))) {
-            let lines = raw.iter().flat_map(|document| document.text.lines());
-            let mut kinds = Vec::from_iter(lines.filter_map(written_kind));
-            if kinds.iter().any(|kind| !kind.chars().all(char::is_alphanumeric)) {
-                kinds.clear();
-            }
+            let kinds = raw.iter().flat_map(|document| kinds::written_in(document.text)).collect();
             let is_helm = raw.iter().any(|document| document.text.contains("{{"));
             self.set_aside(file, kinds, if is_helm { Cause::Template } else { Cause::Variable }, Value::Null, layout);
             return Vec::new();
@@ -158,20 +161,21 @@ impl Repository {
         // Next to an object that we serve, any other document is probably a part of it after a misplaced `---`.
         let is_served = |value: &Value| is_manifest(value) && implemented_kind(value).is_some();
         let has_ours = raw.iter().flat_map(|document| document.values.iter().flatten()).any(is_served);
+        let must_parse = has_ours || layout::is_kustomization(file);
         let mut has_manifest = false;
         let mut documents = Vec::new();
         for (index, document) in raw.into_iter().enumerate() {
             let place = Place { file: file.to_owned(), document: index + 1, line: document.line };
             let values = match document.values {
                 Ok(values) => values,
-                Err(ManifestError::Syntax { .. }) if !has_ours && !may_matter(document.text) => continue,
+                Err(ManifestError::Syntax { .. }) if !must_parse && !may_matter(document.text) => continue,
                 Err(error) => {
                     has_manifest = true;
                     self.errors.push((place, error.to_string()));
                     continue;
                 }
             };
-            for value in values {
+            for value in values.into_iter().flat_map(list_items) {
                 if has_ours || is_manifest(&value) {
                     has_manifest = true;
                     self.add_manifest(Manifest { place: place.clone(), value: value.clone() }, layout);
@@ -179,7 +183,14 @@ impl Repository {
                 documents.push((file.to_owned(), value));
             }
         }
-        self.other_files += usize::from(!has_manifest);
+
+        // Without `pipefail`, a shell hides the failure of the command that renders the manifests.
+        if !has_manifest && file == Path::new(files::STDIN) {
+            let place = Place { file: file.to_owned(), document: 0, line: 0 };
+            self.errors.push((place, "has no manifest; the command before the pipe may have failed".to_owned()));
+        } else if !has_manifest {
+            self.other_files += 1;
+        }
         documents
     }
 
@@ -190,23 +201,26 @@ impl Repository {
         }
     }
 
-    /// Keeps the first definition of an object that several overlays or charts define. Any other duplicate is a mistake,
-    /// and stays for the command to report.
+    /// Keeps one definition of an object that several overlays or charts define. Definitions that are built together
+    /// are a mistake, and stay for the command to report.
     fn set_aside_overlays(&mut self, layout: &Layout) {
-        let mut first_definitions = BTreeMap::new();
-        for manifest in std::mem::take(&mut self.manifests) {
-            let position = *first_definitions.entry(object_id(&manifest.value)).or_insert(self.manifests.len());
-            match self.manifests.get(position) {
-                Some(first)
-                    if implemented_kind(&first.value).is_some()
-                        && implemented_kind(&manifest.value).is_some()
-                        && layout.are_built_apart(&first.place.file, &manifest.place.file) =>
-                {
-                    if first.value != manifest.value {
-                        self.set_object_aside(manifest, Cause::Overlay, layout);
-                    }
-                }
-                _ => self.manifests.push(manifest),
+        let manifests = std::mem::take(&mut self.manifests);
+        let mut definitions: BTreeMap<String, Vec<&Manifest>> = BTreeMap::new();
+        for manifest in manifests.iter().filter(|manifest| implemented_kind(&manifest.value).is_some()) {
+            definitions.entry(object_id(&manifest.value)).or_default().push(manifest);
+        }
+        let kept =
+            BTreeMap::from_iter(definitions.into_iter().map(|(id, all)| (id, definitions_to_check(&all, layout))));
+
+        for manifest in &manifests {
+            let Some(kept) = implemented_kind(&manifest.value).and(kept.get(&object_id(&manifest.value))) else {
+                self.manifests.push(manifest.clone());
+                continue;
+            };
+            if kept.iter().any(|it| it.place.file == manifest.place.file) {
+                self.manifests.push(manifest.clone());
+            } else if kept.iter().all(|it| it.value != manifest.value) {
+                self.set_object_aside(manifest.clone(), Cause::Overlay, layout);
             }
         }
     }
@@ -215,7 +229,10 @@ impl Repository {
     fn add_releases(&mut self, documents: &[(PathBuf, Value)], layout: &Layout) {
         let outputs = self.manifests.iter().map(|manifest| &manifest.value);
         let outputs = outputs.filter(|it| matches!(text(&it["kind"]), "Ingress" | "Deployment" | "DaemonSet"));
-        let rendered = Vec::from_iter(outputs.map(|it| it["metadata"]["labels"]["app.kubernetes.io/instance"].clone()));
+        // A handwritten object next to a release often has its instance label too.
+        let labels = outputs.map(|it| &it["metadata"]["labels"]);
+        let labels = labels.filter(|labels| labels["app.kubernetes.io/managed-by"] == "Helm");
+        let rendered = Vec::from_iter(labels.map(|labels| labels["app.kubernetes.io/instance"].clone()));
 
         for (file, document) in documents {
             let mut releases = helm::releases(file, layout.chart_of(file), document, documents);
@@ -232,7 +249,7 @@ impl Repository {
             releases.retain(|release| !is_rendered(release));
             self.releases.extend(releases);
 
-            let patched = patched_kinds(document);
+            let patched = layout::patched_kinds(document);
             if !patched.is_empty() {
                 self.set_aside(file, patched, Cause::Patch, Value::Null, layout);
             }
@@ -244,7 +261,11 @@ impl Repository {
         self.set_aside(&place.file, kinds, cause, value, layout);
     }
 
-    fn set_aside(&mut self, file: &Path, kinds: Vec<String>, cause: Cause, value: Value, layout: &Layout) {
+    fn set_aside(&mut self, file: &Path, mut kinds: Vec<String>, cause: Cause, value: Value, layout: &Layout) {
+        if !kinds.iter().all(|kind| kinds::is_literal(kind)) {
+            kinds.clear();
+        }
+
         let name = quoted(&display_path(file));
         let command = match (cause, layout.build_command(file)) {
             (Cause::Encrypted, _) => format!("sops --decrypt {name}"),
@@ -258,17 +279,29 @@ impl Repository {
     }
 }
 
-fn read_path(path: &Path) -> std::io::Result<Vec<(PathBuf, FileBytes)>> {
-    if path == Path::new("-") {
-        let mut bytes = Vec::new();
-        std::io::stdin().read_to_end(&mut bytes)?;
-        return Ok(vec![("/dev/stdin".into(), Ok(bytes.into()))]);
+/// Returns those definitions of one object that collide with another, or else the first.
+fn definitions_to_check<'a>(definitions: &[&'a Manifest], layout: &Layout) -> Vec<&'a Manifest> {
+    let mut kept = Vec::new();
+    for (index, definition) in definitions.iter().enumerate() {
+        let mut others = definitions[..index].iter().chain(&definitions[index + 1..]);
+        if others.any(|other| !layout.are_built_apart(&definition.place.file, &other.place.file)) {
+            kept.push(*definition);
+        }
     }
-    if !path.is_dir() {
-        return Ok(vec![(layout::normalize(path), Ok(std::fs::read(path)?.into()))]);
+    if kept.is_empty() {
+        kept.extend(definitions.first());
     }
-    let files = manifests::read_files(path)?.into_iter();
-    Ok(files.map(|(file, bytes)| (layout::normalize(&path.join(&*file)), bytes)).collect())
+    kept
+}
+
+/// Returns the objects in a list at any depth, or the value itself if it is not a list. The parser flattens only the
+/// outermost list.
+fn list_items(mut value: Value) -> Vec<Value> {
+    let is_list = text(&value["kind"]).ends_with("List");
+    match value.get_mut("items") {
+        Some(Value::Array(items)) if is_list => items.drain(..).flat_map(list_items).collect(),
+        _ => vec![value],
+    }
 }
 
 /// Returns whether a document is meant as a Kubernetes object, even if it lacks a field. One field is not enough,
@@ -294,11 +327,6 @@ fn is_template(document: &RawDocument<'_>, is_in_chart: bool) -> bool {
     may_matter(document.text) && ["{{", "{%", "${"].iter().any(|start| failed.contains(start))
 }
 
-/// Returns the kind that a line of a template gives its object.
-fn written_kind(line: &str) -> Option<String> {
-    Some(line.strip_prefix("kind:")?.trim().trim_matches(['"', '\'']).to_owned())
-}
-
 /// Returns why an object cannot be checked as it is written.
 fn unchecked_cause(Manifest { place, value }: &Manifest, layout: &Layout) -> Option<Cause> {
     if layout.is_patch(&place.file) {
@@ -315,21 +343,6 @@ fn unchecked_cause(Manifest { place, value }: &Manifest, layout: &Layout) -> Opt
         return Some(Cause::Overlay);
     }
     if is_invalid { variables::anywhere(value) } else { variables::in_routing(kind, value) }
-}
-
-/// Returns the kinds that a kustomization, or a Kustomization of Flux, patches without a manifest of that kind.
-fn patched_kinds(document: &Value) -> Vec<String> {
-    if !matches!(text(&document["kind"]), "Kustomization" | "Component" | "") {
-        return Vec::new();
-    }
-    let mut kinds = Vec::new();
-    for patches in [&document["patches"], &document["patchesJson6902"], &document["spec"]["patches"]] {
-        for patch in list(patches) {
-            kinds.extend(patch["target"]["kind"].as_str().map(str::to_owned));
-            kinds.extend(text(&patch["patch"]).lines().filter_map(written_kind));
-        }
-    }
-    kinds
 }
 
 /// Returns the kind of an object, if we implement it in the object's API group.

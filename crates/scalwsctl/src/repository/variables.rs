@@ -29,10 +29,15 @@ pub(super) fn in_routing(kind: ObjectKind, object: &Value) -> Option<Cause> {
         }
         _ => {
             let annotations = object["metadata"]["annotations"].as_object().into_iter().flatten();
-            let mut read = annotations.filter(|(key, _)| key.contains("ingress") || key.starts_with("scalws.io/"));
+            let mut read = annotations.filter(|(key, _)| is_routing_annotation(key));
             find(&object["spec"], Names::All).or_else(|| read.find_map(|(_, value)| find(value, Names::NotLowercase)))
         }
     }
+}
+
+/// Returns whether an annotation may configure an ingress controller.
+pub(super) fn is_routing_annotation(key: &str) -> bool {
+    key.contains("ingress") || key.starts_with("scalws.io/")
 }
 
 fn find(value: &Value, names: Names) -> Option<Cause> {

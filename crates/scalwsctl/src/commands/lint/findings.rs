@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use status::{ConditionStatus, FileStatus, ListenerStatus, ObjectStatus};
-use translate::{ObjectKind, reasons};
+use status::{ConditionStatus, FileFindingStatus, FileStatus, ListenerStatus, ObjectStatus};
+use translate::reasons;
 
 use crate::output::health::{Health, StatusExt as _};
+use crate::repository::kinds::affects_routing;
 use crate::repository::{Repository, object_id};
+
+pub(super) const REFERENCE_NOT_CHECKED: &str = "ReferenceNotChecked";
 
 /// The reasons for which an object, or one of its rules, can only return errors.
 const ERRORS: [&str; 8] = [
@@ -52,8 +55,8 @@ impl Finding {
     }
 }
 
-/// Returns the errors of a file.
-pub(super) fn of_file(file: &FileStatus) -> impl Iterator<Item = Finding> {
+/// Returns the problems of a file.
+pub(super) fn of_file(file: &FileStatus, repository: &Repository) -> impl Iterator<Item = Finding> {
     file.findings.iter().map(|finding| {
         let place = match finding.document {
             0 => file.path.clone(),
@@ -61,8 +64,19 @@ pub(super) fn of_file(file: &FileStatus) -> impl Iterator<Item = Finding> {
         };
         // Most messages begin with the object.
         let object = finding.object.as_deref().filter(|object| !finding.message.starts_with(object));
-        Finding::new(Level::Error, &finding.reason, &place, object.unwrap_or_default(), finding.message.clone())
+        let level = file_level(finding, repository);
+        Finding::new(level, &finding.reason, &place, object.unwrap_or_default(), finding.message.clone())
     })
+}
+
+/// A repository often repeats its Namespaces, ConfigMaps and Secrets in a plain directory for each cluster. The layout
+/// does not tell that from a mistake, so only the duplicate of an Ingress, route or policy is an error there.
+fn file_level(finding: &FileFindingStatus, repository: &Repository) -> Level {
+    if finding.reason != "ManifestDuplicate" || !repository.has_tools {
+        return Level::Error;
+    }
+    let kind = finding.object.as_deref().and_then(|object| object.split('/').next());
+    if kind.is_none_or(affects_routing) { Level::Error } else { Level::Warning }
 }
 
 /// Returns a finding for each source and Helm release that must be rendered first.
@@ -82,13 +96,6 @@ pub(super) fn of_unchecked(repository: &Repository) -> Vec<Finding> {
         }
     }
     findings
-}
-
-/// Returns whether a kind, ours or another gateway's, decides how requests are served.
-fn affects_routing(kind: &str) -> bool {
-    let is_policy = kind.ends_with("Policy") && !kind.ends_with("NetworkPolicy") && kind != "ImagePolicy";
-    let is_ours = ObjectKind::parse(kind).is_some_and(|kind| kind.is_route() || kind.is_parent());
-    is_policy || is_ours || matches!(kind, "Ingress" | "Middleware" | "ProxyFleet" | "ProxyFleetTemplate")
 }
 
 /// What is known about the objects that translation did not find.
@@ -132,7 +139,7 @@ pub(super) fn of_object(object: &ObjectStatus, path: &str, absent: &Absent) -> V
     let rate = |(reason, message): (String, String)| {
         let own_level = if must_fail || ERRORS.contains(&reason.as_str()) { Level::Error } else { Level::Warning };
         let level = absent.level(&message).unwrap_or(own_level);
-        let reason = if level == Level::NotChecked { "ReferenceNotChecked" } else { &reason };
+        let reason = if level == Level::NotChecked { REFERENCE_NOT_CHECKED } else { &reason };
         Finding::new(level, reason, path, &object.reference, message)
     };
     problems.into_iter().map(rate).collect()

@@ -1,20 +1,25 @@
 //! Finds the policies and annotations of other gateways that would be lost.
 
 use manifests::display_path;
-use serde_json::Value;
+use serde_json::{Value, json};
 use status::ObjectStatus;
-use translate::{BUILTIN_GATEWAY_CLASSES, Translation};
+use translate::{BUILTIN_GATEWAY_CLASSES, ClusterState, ForeignClass, Object, ObjectKind, Translation};
 
 use super::findings::{Finding, Level};
 use crate::client::cluster::text;
 use crate::commands::foreign_policies::{FIX, Served, reference};
 use crate::output::health::StatusExt as _;
-use crate::repository::{Cause, Manifest, Repository};
+use crate::repository::{Cause, Manifest, Repository, implemented_kind, object_id};
 
 const REASON: &str = "ForeignPolicy";
 
 /// `objects` are the results of `translation`, and the objects of other controllers.
-pub(super) fn find(repository: &Repository, objects: &[ObjectStatus], translation: &Translation) -> Vec<Finding> {
+pub(super) fn find(
+    repository: &Repository,
+    objects: &[ObjectStatus],
+    cluster: &ClusterState,
+    translation: &Translation,
+) -> Vec<Finding> {
     let manifests = &repository.manifests;
     let values = || manifests.iter().map(|manifest| &manifest.value);
     // A route whose Gateway is unknown may be ours, unless all Gateways of the input are another controller's.
@@ -37,13 +42,46 @@ pub(super) fn find(repository: &Repository, objects: &[ObjectStatus], translatio
     let unknown_level = if has_only_other_gateways { Level::Warning } else { Level::Error };
     let mut findings = Vec::new();
     for Manifest { place, value } in manifests {
-        let finding = |level, message: String| {
-            Finding::new(level, REASON, &display_path(&place.file), &reference(value), format!("{message}; {FIX}"))
-        };
-        findings.extend(served.find(value).into_iter().map(|message| finding(Level::Error, message)));
-        findings.extend(describe_unknown(&known, value).map(|message| finding(unknown_level, message)));
+        let path = display_path(&place.file);
+        findings.extend(served.find(value).iter().map(|message| finding(Level::Error, &path, value, message)));
+        findings.extend(describe_unknown(&known, value).map(|message| finding(unknown_level, &path, value, &message)));
+    }
+
+    // The names of annotations and the targets of a policy can be read without rendering the object.
+    let sources = repository.unchecked.iter().map(|source| &source.value);
+    let ingresses = sources.filter(|value| may_be_our_ingress(value, cluster)).map(object_id);
+    let maybe_ours = Vec::from_iter(ours.iter().cloned().chain(ingresses));
+    let maybe_served = Served::new(&maybe_ours, values());
+    for source in &repository.unchecked {
+        let messages = maybe_served.find(&source.value);
+        findings.extend(messages.iter().map(|message| finding(Level::Error, &source.file, &source.value, message)));
     }
     findings
+}
+
+fn finding(level: Level, path: &str, object: &Value, message: &str) -> Finding {
+    Finding::new(level, REASON, path, &reference(object), format!("{message}; {FIX}"))
+}
+
+/// Returns whether an unchecked object is an Ingress whose class is ours, or is not a valid name yet.
+fn may_be_our_ingress(object: &Value, cluster: &ClusterState) -> bool {
+    if implemented_kind(object) != Some(ObjectKind::Ingress) {
+        return false;
+    }
+    let annotation = &object["metadata"]["annotations"]["kubernetes.io/ingress.class"];
+    let class = object["spec"]["ingressClassName"].as_str().or(annotation.as_str());
+    if class.is_some_and(|class| crate::cli::reference::name(class).is_err()) {
+        return true;
+    }
+
+    // The object itself may be invalid until it is rendered.
+    let same_class = Object::from_value(json!({
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "Ingress",
+        "metadata": { "name": "unchecked" },
+        "spec": { "ingressClassName": class, "rules": [{ "host": "example.com" }] },
+    }));
+    matches!(same_class, Ok(Object::Ingress(ingress)) if ForeignClass::of(cluster, &ingress).is_none())
 }
 
 fn has_only_other_gateways(repository: &Repository, objects: &[ObjectStatus]) -> bool {

@@ -1,11 +1,12 @@
 //! `scalwsctl lint` translates manifests offline, and reports what would not be served as it is written.
 //!
-//! `objects` derives the status of each object, with placeholders from `secrets`. `foreign` and `typos` find what
-//! translation ignores. `findings` rates all problems, and `render` prints them.
+//! `objects` derives the status of each object, with placeholders from `secrets`. `foreign`, `typos` and `omitted` find
+//! what translation ignores. `findings` rates all problems, and `render` prints them.
 
 mod findings;
 mod foreign;
 mod objects;
+mod omitted;
 mod render;
 mod secrets;
 #[cfg(test)]
@@ -86,12 +87,13 @@ fn examine(repository: &Repository, arguments: &LintArguments) -> Result<Report>
     let objects = objects::statuses(&repository.manifests, &cluster, &translation);
     let files = file_errors(repository, &mut index);
 
-    let mut findings = Vec::from_iter(files.iter().flat_map(findings::of_file));
+    let mut findings = Vec::from_iter(files.iter().flat_map(|file| findings::of_file(file, repository)));
     findings.extend(object_findings(repository, &objects));
-    findings.extend(foreign::find(repository, &objects, &translation));
+    findings.extend(foreign::find(repository, &objects, &cluster, &translation));
     for Manifest { place, value } in &repository.manifests {
         findings.extend(typos::find(&display_path(&place.file), value.clone(), &cluster));
     }
+    findings.extend(omitted::find(&repository.manifests, &objects, &findings));
     findings.extend(findings::of_unchecked(repository));
     findings.extend(nothing_checked(&objects));
     findings.sort_by(|a, b| (a.level, &a.reason).cmp(&(b.level, &b.reason)));

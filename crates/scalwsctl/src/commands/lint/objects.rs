@@ -54,11 +54,12 @@ pub(super) fn statuses(manifests: &[Manifest], cluster: &ClusterState, translati
 
 fn has_only_parents_in(route: &Value, objects: &BTreeSet<String>) -> bool {
     let parents = list(&route["spec"]["parentRefs"]);
-    let is_listed = |parent: &Value| {
-        let kind = parent["kind"].as_str().unwrap_or("Gateway");
-        objects.contains(&format!("{kind}/{}", parent_name(route, parent)))
-    };
-    !parents.is_empty() && parents.iter().all(is_listed)
+    !parents.is_empty() && parents.iter().all(|parent| objects.contains(&parent_id(route, parent)))
+}
+
+/// Returns the `Kind/namespace/name` that a parent reference of `route` means.
+pub(super) fn parent_id(route: &Value, parent: &Value) -> String {
+    format!("{}/{}", parent["kind"].as_str().unwrap_or("Gateway"), parent_name(route, parent))
 }
 
 /// Returns the `namespace/name` that a parent reference of `child` means.

@@ -265,12 +265,14 @@ fn a_class_on_the_command_line_is_checked_even_if_another_controller_has_it() {
         metadata: {name: nginx, annotations: {ingressclass.kubernetes.io/is-default-class: 'true'}}";
     let ingress =
         annotated("nginx.ingress.kubernetes.io/server-snippet: 'deny all;'").replace("ingressClassName: nginx", "");
-    assert_eq!(examine_texts(&[SERVICE, class, &ingress]).causes(), [(Level::Warning, "NothingChecked")]);
+    let nothing_checked = (Level::Warning, "NothingChecked");
+    let other_class = (Level::NotChecked, "OtherClass");
+    assert_eq!(examine_texts(&[SERVICE, class, &ingress]).causes(), [nothing_checked, other_class]);
     let nginx = LintArguments { ingress_class: vec!["nginx".to_owned()], ..arguments() };
     assert_eq!(examine_with(&[SERVICE, class, &ingress], &nginx).causes(), [(Level::Error, "Rejected")]);
 
     let texts = [SERVICE, &GATEWAY.replace("scalws", "envoy"), ROUTE, LOGIN];
-    assert_eq!(examine_texts(&texts).causes(), [(Level::Warning, "NothingChecked"), (Level::Warning, "UnknownClass")]);
+    assert_eq!(examine_texts(&texts).causes(), [nothing_checked, (Level::Warning, "UnknownClass"), other_class]);
     let envoy = LintArguments { gateway_class: vec!["envoy".to_owned()], ..arguments() };
     assert_eq!(examine_with(&texts, &envoy).causes(), [(Level::Error, "ForeignPolicy")]);
 }
@@ -342,6 +344,16 @@ fn sources_are_not_checked_and_come_with_the_command_that_renders_them() {
             "Patch",
             "kustomize build ./test",
         ),
+        ("test/kustomization.yaml", "patches: [{target: {name: web}}]", "Patch", "kustomize build ./test"),
+        ("test/kustomization.yaml", "patches: [{target: {kind: .*Route}}]", "Patch", "kustomize build ./test"),
+        ("test/kustomization.yaml", "patchesStrategicMerge: ['kind: Ingress']", "Patch", "kustomize build ./test"),
+        ("test/kustomization.yaml", "commonAnnotations: {scalws.io/policy: a}", "Patch", "kustomize build ./test"),
+        ("test/kustomization.yaml", "resources: ['https://a.test/a.yaml']", "Resource", "kustomize build ./test"),
+        ("test/kustomization.yaml", "resources: [../../base]", "Resource", "kustomize build ./test"),
+        ("chart/templates/a.yaml", "kind: List\nitems:\n{{ range .a }}\n- a", "Template", "helm template ./chart"),
+        ("chart/values.yaml", "httpRoute: {enabled: true}", "HelmRelease", "--values -"),
+        ("chart/values.yaml", "extra: [{kind: SecurityPolicy, spec: {}}]", "HelmRelease", "--values -"),
+        ("chart/values.yaml", "extra: ['kind: HTTPRoute']", "HelmRelease", "--values -"),
         ("prod/a.yaml", &host("b.example.com"), "Overlay", "kustomize build ./prod"),
     ] {
         let report = examine_files(&[
@@ -415,4 +427,105 @@ fn files_and_directories_are_read_together_and_each_file_once() {
     let lint = |manifests| run(&LintArguments { manifests, strict: true, ..arguments() });
     assert_eq!(lint(vec![directory.path().to_owned(), service, ingress.clone()]), SUCCESS);
     assert_eq!(lint(vec![ingress, directory.path().join("missing")]), FAILED);
+}
+
+#[test]
+fn a_second_definition_is_a_duplicate_unless_the_layout_builds_it_apart() {
+    let duplicate = [(Level::Error, "ManifestDuplicate")];
+    let overlay = [(Level::NotChecked, "Overlay")];
+    let a = ("a/kustomization.yaml", "resources: [ingress.yaml]");
+    let b = ("b/kustomization.yaml", "resources: [ingress.yaml]");
+    let both = ("kustomization.yaml", "resources: [a, b]");
+    let chart = "apiVersion: v2";
+
+    let other = INGRESS.replace("a.example", "b.example");
+    for (layout, expected) in [
+        (vec![("c/Chart.yaml", chart)], duplicate),
+        (vec![("c/kustomization.yaml", "resources: []")], duplicate),
+        (vec![("Chart.yaml", chart)], duplicate),
+        (vec![("kustomization.yaml", "resources: [a/ingress.yaml, b/ingress.yaml]")], duplicate),
+        (vec![a, b, both], duplicate),
+        (vec![(a.0, "resources: [ingress.yaml, ../b]"), (b.0, "resources: [ingress.yaml, ../a]")], duplicate),
+        (vec![a, b], overlay),
+        (vec![a], overlay),
+        (vec![a, (b.0, "{resources: [ingress.yaml], namePrefix: b-}"), both], overlay),
+        (vec![("a/Chart.yaml", chart), ("b/Chart.yaml", chart)], overlay),
+    ] {
+        let examine_with_second = |second: &str| {
+            let objects = [("service.yaml", SERVICE), ("a/ingress.yaml", INGRESS), ("b/ingress.yaml", second)];
+            examine_files(&[&objects[..], &layout[..]].concat())
+        };
+        assert_eq!(examine_with_second(&other).causes(), expected, "{layout:?}");
+        assert_eq!(examine_with_second(INGRESS).is_good(), expected == overlay, "{layout:?}");
+    }
+}
+
+#[test]
+fn a_duplicate_within_a_later_overlay_names_the_files_of_that_overlay() {
+    let report = examine_files(&[
+        ("a/service.yaml", SERVICE),
+        ("b/kustomization.yaml", "resources: [one.yaml, two.yaml]"),
+        ("b/one.yaml", SERVICE),
+        ("b/two.yaml", SERVICE),
+    ]);
+    assert_eq!((report.files.len(), report.files[0].path.as_str()), (1, "b/two.yaml"));
+    assert!(report.files[0].findings[0].message.contains("b/one.yaml"), "{report:?}");
+}
+
+#[test]
+fn a_duplicate_service_is_only_a_warning_in_a_repository() {
+    let files = [("a/ingress.yaml", INGRESS), ("a/service.yaml", SERVICE), ("b/service.yaml", SERVICE)];
+    assert_eq!(examine_files(&files).causes(), [(Level::Error, "ManifestDuplicate")]);
+
+    let with_chart = [&files[..], &[("c/Chart.yaml", "apiVersion: v2")]].concat();
+    assert_eq!(examine_files(&with_chart).causes(), [(Level::Warning, "ManifestDuplicate")]);
+}
+
+#[test]
+fn what_translation_omits_is_not_checked_even_if_other_objects_are() {
+    let class = "apiVersion: networking.k8s.io/v1\nkind: IngressClass\nmetadata: {name: nginx}\n\
+        spec: {controller: k8s.io/ingress-nginx}";
+    let traefik = "apiVersion: traefik.io/v1alpha1\nkind: IngressRoute\nmetadata: {name: a}";
+    let two_parents = ROUTE.replace("{name: gate}", "{name: gate}, {name: other}");
+    for (texts, reason) in [
+        (vec![ROUTE, class, INGRESS], "OtherClass"),
+        (vec![ROUTE, traefik], "OtherKind"),
+        (vec![two_parents.as_str()], "ReferenceNotChecked"),
+    ] {
+        let report = examine_texts(&[&[SERVICE, GATEWAY], &texts[..]].concat());
+        assert_eq!(report.causes(), [(Level::NotChecked, reason)]);
+    }
+}
+
+#[test]
+fn a_foreign_annotation_is_an_error_even_if_its_ingress_has_a_variable() {
+    let ingress = annotated("traefik.ingress.kubernetes.io/router.middlewares: sso").replace("example.com", "${ZONE}");
+    for (class, is_lost) in [("nginx", true), ("${CLASS}", true), ("traefik", false)] {
+        let report = examine_texts(&[SERVICE, &ingress.replace("nginx", class)]);
+        assert_eq!(report.causes().contains(&(Level::Error, "ForeignPolicy")), is_lost, "{class}");
+    }
+}
+
+#[test]
+fn input_that_would_hide_objects_is_an_error() {
+    let nested = "kind: List\nitems: [{kind: List, items: [{apiVersion: networking.k8s.io/v1, kind: Ingress}]}]";
+    for file in [("/dev/stdin", ""), ("kustomization.yaml", "resources: ["), ("nested.yaml", nested)] {
+        assert!(!examine_files(&[("a.yaml", SERVICE), ("b.yaml", INGRESS), file]).is_good(), "{file:?}");
+    }
+}
+
+#[test]
+fn a_symlink_to_a_directory_is_an_error_unless_its_target_is_in_the_input() {
+    let input = tempfile::tempdir().unwrap();
+    let target = tempfile::tempdir().unwrap();
+    let lint = |paths: &[&tempfile::TempDir]| {
+        run(&LintArguments { manifests: paths.iter().map(|it| it.path().to_owned()).collect(), ..arguments() })
+    };
+
+    std::os::unix::fs::symlink(".", input.path().join("loop")).unwrap();
+    assert_eq!(lint(&[&input]), SUCCESS);
+
+    std::os::unix::fs::symlink(target.path(), input.path().join("link")).unwrap();
+    assert_eq!(lint(&[&input]), FAILED);
+    assert_eq!(lint(&[&input, &target]), SUCCESS);
 }

@@ -16,6 +16,9 @@ use translate::{
 };
 
 use super::findings::{Finding, Level};
+use crate::repository::kinds;
+
+pub(super) const UNKNOWN_CLASS: &str = "UnknownClass";
 
 /// Checks one object of the file `path`. Invalid objects are skipped, because they are already errors.
 pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Finding> {
@@ -27,28 +30,17 @@ pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Find
             let id = object.id();
             let fields = unknown_fields(&object, value).into_iter();
             let fields = fields.map(|field| typo(&id, "UnknownField", format!("{field}: unknown field")));
-            let class = unknown_class(&object, cluster).map(|message| typo(&id, "UnknownClass", message));
+            let class = unknown_class(&object, cluster).map(|message| typo(&id, UNKNOWN_CLASS, message));
             let prefixes = mistyped_prefixes(&object).map(|message| typo(&id, "UnknownPrefix", message));
             fields.chain(class).chain(prefixes).collect()
         }
         Err(DecodeError::UnknownKind { api_version, kind }) => {
             let text = |key: &str| sanitize(value["metadata"][key].as_str().unwrap_or("default"), 253);
             let id = format!("{}/{}", sanitize(&kind, 64), NamespacedName::new(text("namespace"), text("name")));
-            Vec::from_iter(mistyped_kind(&api_version, &kind).map(|message| typo(&id, "UnknownKind", message)))
+            Vec::from_iter(kinds::describe_typo(&api_version, &kind).map(|message| typo(&id, "UnknownKind", message)))
         }
         Err(DecodeError::Invalid { .. }) => Vec::new(),
     }
-}
-
-/// Suggests a supported kind, unless the API group may be another project's, such as that of Istio's Gateway.
-fn mistyped_kind(api_version: &str, kind: &str) -> Option<String> {
-    let meant = spelling::closest(kind, ObjectKind::ALL.map(ObjectKind::as_str))?;
-    let version = ObjectKind::parse(meant)?.api_versions()[0];
-    let [group, meant_group] = [api_version, version].map(|it| it.rsplit_once('/').map_or("", |(group, _)| group));
-    // The group of a CustomResourceDefinition must contain a dot.
-    let is_kubernetes = !group.contains('.') || group.ends_with(".k8s.io");
-    (is_kubernetes || spelling::distance(group, meant_group).is_some())
-        .then(|| format!("{} {kind} is ignored; did you mean {version} {meant}?", sanitize(api_version, 253)))
 }
 
 /// Describes the annotations whose prefix resembles the default one. Such a typo can switch off access control.

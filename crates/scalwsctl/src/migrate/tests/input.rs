@@ -82,7 +82,10 @@ fn ingresses_in_a_helm_release_are_counted_and_named_and_the_result_is_unknown()
 
 #[test]
 fn a_release_whose_output_is_in_the_input_counts_as_rendered() {
-    let rendered = ingress("", "").replace("namespace: a,", "labels: {app.kubernetes.io/instance: wiki},");
+    let handwritten = ingress("", "").replace("namespace: a,", "labels: {app.kubernetes.io/instance: wiki},");
+    assert_eq!(assess(&format!("{FLUX}{handwritten}"), None).exit_code(false), 4);
+
+    let rendered = handwritten.replace("labels: {", "labels: {app.kubernetes.io/managed-by: Helm, ");
     let report = assess(&format!("{FLUX}{rendered}"), None);
     assert_eq!((report.unrendered.len(), report.objects.len(), report.exit_code(true)), (0, 1, 0));
 }
@@ -299,4 +302,20 @@ fn settings_in_a_patch_are_read_but_the_result_is_unknown() {
     let report = assess_files(&[("a.yaml", &ingress("", "")), kustomization, ("patch.yaml", patch)], None);
     assert_eq!(report.values["fleet"]["settings"]["ingress"]["defaults"]["proxyBodySizeBytes"], 2 << 20);
     assert_eq!(report.exit_code(false), 4);
+}
+
+#[test]
+fn the_result_is_unknown_if_an_ingress_may_have_been_left_out() {
+    let other = ingress("", "").replace("name: web, namespace", "name: b, namespace");
+    let release = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: wiki}\nspec:";
+    for content in [
+        other.replace("kind: Ingress\n", ""),
+        other.replace("kind: Ingress", "kind: ingress"),
+        other.replace("k8s.io/v1", "k8s.com/v1"),
+        format!("{release} {{valuesFrom: [{{kind: ConfigMap, name: wiki}}]}}"),
+        format!("{release} {{values: {{extraObjects: [{}]}}}}", json!(other)),
+    ] {
+        let report = assess_files(&[("a.yaml", &ingress("", "")), ("b.yaml", &content)], None);
+        assert_eq!(report.exit_code(false), 4, "{content}");
+    }
 }
