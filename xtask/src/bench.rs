@@ -15,10 +15,6 @@ enum Benchmark {
     Overload,
     /// WebSockets, event streams, slow downloads and slow uploads that fit a memory limit, compared with nginx
     Capacity,
-    /// Latency from a manifest change to the first request that sees it
-    Route,
-    /// Cost of translating one change in a large cluster
-    Translate,
     /// Cost of pushing one change to many agents through a real controller
     Push,
     /// Time until the last of 1, 10 and 100 real proxies serves, after they start and after a change
@@ -37,8 +33,6 @@ enum Benchmark {
     Counts,
     /// CPU time of a request in the proxy, with each policy and with none
     Policy,
-    /// Cost of the route metrics per request, and of a scrape of many active routes
-    Metrics,
 }
 
 #[derive(Args)]
@@ -60,8 +54,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Proxy => "proxy",
         Benchmark::Overload => "overload",
         Benchmark::Capacity => "capacity",
-        Benchmark::Route => "route",
-        Benchmark::Translate => "translate",
         Benchmark::Push => "push",
         Benchmark::Replicas => "replicas",
         Benchmark::Fleet => "fleet",
@@ -70,12 +62,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Combined => "combined",
         Benchmark::Outage => "outage",
         Benchmark::Counts => "counts",
-        Benchmark::Policy => return run_in_proxy("policy", &options.args),
-        Benchmark::Metrics => return run_in_proxy("route_metrics", &options.args),
+        Benchmark::Policy => return run_policy(&options.args),
     };
     // Only the shipped binaries are worth the build time of the `dist` profile.
     let mut bench = cargo(["run", "--release", "-p", "e2e", "--bin", "bench"]);
-    if !matches!(options.benchmark, Benchmark::Translate | Benchmark::Counts) {
+    if !matches!(options.benchmark, Benchmark::Counts) {
         let shipped = binaries::build(binaries::Profile::Dist)?;
         if matches!(options.benchmark, Benchmark::Outage) {
             command::succeed(cargo(["build", "--release", "-p", "e2e", "--bin", "echo-server"]))?;
@@ -90,9 +81,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     command::succeed(bench)
 }
 
-/// Runs a bench target of `scalwsd`.
-fn run_in_proxy(name: &str, args: &[String]) -> Result<()> {
-    let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", name, "--"]);
+/// Runs the bench target of `scalwsd`.
+fn run_policy(args: &[String]) -> Result<()> {
+    let mut bench = cargo(["bench", "-p", "scalwsd", "--bench", "policy", "--"]);
     bench.args(args);
     command::succeed(bench)
 }

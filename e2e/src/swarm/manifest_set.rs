@@ -12,7 +12,7 @@ const SERIALS: u8 = 11;
 const PORT: u16 = 8080;
 
 /// The Gateway of all generated HTTPRoutes.
-pub const GATEWAY: &str = "apiVersion: gateway.networking.k8s.io/v1\nkind: Gateway\nmetadata: {name: shared, namespace: default}\nspec:\n  gatewayClassName: scalws\n  listeners:\n  - {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}\n";
+const GATEWAY: &str = "apiVersion: gateway.networking.k8s.io/v1\nkind: Gateway\nmetadata: {name: shared, namespace: default}\nspec:\n  gatewayClassName: scalws\n  listeners:\n  - {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}\n";
 
 /// The kind of object that defines a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

@@ -12,9 +12,7 @@ mod plot;
 mod proxy;
 mod push;
 mod replicas;
-mod route;
 mod stats;
-mod translation;
 
 use std::path::PathBuf;
 
@@ -46,10 +44,6 @@ enum What {
     Overload(proxy::overload::Options),
     /// Count the WebSockets, event streams, downloads and uploads that fit a memory limit, compared with nginx
     Capacity(proxy::capacity::Options),
-    /// Measure the time from a manifest change to the first request that sees it
-    Route(route::Options),
-    /// Measure the incremental translation of one change
-    Translate(translation::Options),
     /// Measure pushing one change, by number of agents and routes
     Push(push::Options),
     /// Measure how soon 1, 10 and 100 real proxies serve after they start, and after a change
@@ -93,7 +87,7 @@ fn main() -> anyhow::Result<()> {
         // These alternate between the binaries themselves.
         (What::Proxy(_) | What::Overload(_) | What::Capacity(_), _) | (_, None) => {}
         (What::Cluster(options), _) if options.is_cold_start() => {}
-        (What::Translate(_) | What::Counts(_), _) => {
+        (What::Counts(_), _) => {
             bail!("--baseline does not apply: this benchmark starts no binary")
         }
         (_, Some(dir)) => return baseline::compare(dir, pairs),
@@ -102,8 +96,6 @@ fn main() -> anyhow::Result<()> {
         What::Proxy(mut options) => proxy::run(&mut options, baseline.as_deref()),
         What::Overload(mut options) => proxy::overload::run(&mut options, baseline.as_deref()),
         What::Capacity(options) => proxy::capacity::run(&options, baseline.as_deref()),
-        What::Route(options) => route::run(&options),
-        What::Translate(options) => translation::run(&options),
         What::Push(mut options) => push::run(&mut options),
         What::Replicas(mut options) => replicas::run(&mut options),
         What::Fleet(mut options) => fleet::run(&mut options),
