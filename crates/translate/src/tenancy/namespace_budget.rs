@@ -326,7 +326,9 @@ mod tests {
                 1..20,
             ),
         ) {
-            let (mut namespace, mut objects, mut results) = (NamespaceBudget::default(), BTreeMap::new(), BTreeMap::new());
+            let mut namespace = NamespaceBudget::default();
+            let mut objects = BTreeMap::new();
+            let mut results = BTreeMap::new();
             for (changes, budget, sizes) in steps {
                 let sizes = (0..).zip(sizes).map(|(number, size)| (id(ObjectKind::Secret, number), u64::from(size % 4) * UNIT));
                 let sizes: BTreeMap<_, _> = sizes.collect();

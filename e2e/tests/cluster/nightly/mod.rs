@@ -3,6 +3,7 @@
 mod authelia;
 mod canary_releases;
 mod coraza;
+mod external_service;
 mod fault_pairs;
 mod migration;
 mod missed_events;

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::fs::File;
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -16,8 +14,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use e2e::cluster::built;
 use e2e::http_client::{Connection, Reply};
-use e2e::machine::network::Network;
-use e2e::process::{ChildGuard, Options, TIMEOUT, tail};
+use e2e::process::{Options, tail};
 use e2e::shop::{Shop, ingress};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, HOST, LOCATION, SET_COOKIE};
 use http::{Request, Response, StatusCode, Uri};
@@ -27,9 +24,10 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use testkit::until;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
+
+use super::external_service;
 
 const ISSUER: &str = "http://192.0.2.1:9000";
 const OAUTH2_PROXY: &str = "192.0.2.2:4180";
@@ -41,8 +39,8 @@ struct Provider {
 
 impl Provider {
     async fn start() -> Result<()> {
-        let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
-        let document = EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("a key");
+        let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
+        let document = EcdsaKeyPair::generate_pkcs8(algorithm, &SystemRandom::new()).expect("a key");
         let key = EcdsaKeyPair::from_pkcs8(algorithm, document.as_ref()).expect("a key");
         let listener = TcpListener::bind("0.0.0.0:9000").await?;
         let shared = Arc::new(Provider { key });
@@ -75,7 +73,8 @@ impl Provider {
                 json!({"keys": [{"kty": "EC", "crv": "P-256", "kid": "1", "x": x, "y": y}]})
             }
             "/authorize" => {
-                let (query, user) = (head.uri.query().unwrap_or_default(), head.headers["x-login"].to_str()?);
+                let query = head.uri.query().unwrap_or_default();
+                let user = head.headers["x-login"].to_str()?;
                 let callback = percent_encoding::percent_decode_str(parameter(query, "redirect_uri")?).decode_utf8()?;
                 let location = format!("{callback}?code={user}&state={}", parameter(query, "state")?);
                 return Ok(Response::builder().status(302).header(LOCATION, location).body(Full::default())?);
@@ -137,7 +136,8 @@ impl Browser {
 
     /// Returns the paths visited and the last response.
     async fn visit(&mut self, url: &str) -> Result<(Vec<String>, Reply)> {
-        let (mut url, mut paths) = (url.to_owned(), Vec::new());
+        let mut url = url.to_owned();
+        let mut paths = Vec::new();
         while paths.len() < 10 {
             paths.push(url.parse::<Uri>()?.path().to_owned());
             let reply = self.get(&url).await?;
@@ -194,19 +194,14 @@ fn a_user_logs_in_and_out_through_oauth2_proxy() -> Result<()> {
         testkit::not_run("a real login", "missing: oauth2-proxy; `cargo xtask nightly cluster oauth2_proxy` builds it");
         return Ok(());
     };
-    let Some(network) = Network::new(true) else {
-        testkit::not_run("a real login", "failed to create a network namespace; it needs root and iproute2");
-        return Ok(());
-    };
-    // Authentication and key URLs must not have a loopback address.
-    network.ip(&["route", "add", "local", "192.0.2.0/24", "dev", "lo"])?;
-    network.enter()?;
+    let Some(_network) = external_service::enter_network("a real login")? else { return Ok(()) };
     Runtime::new()?.block_on(log_in_and_out(&program))
 }
 
 async fn log_in_and_out(program: &Path) -> Result<()> {
     const PAGE: &str = "http://office.test/reports?year=2026&team=a%26b";
-    let (shop, directory) = (Shop::copy()?, tempfile::tempdir()?);
+    let shop = Shop::copy()?;
+    let directory = tempfile::tempdir()?;
     let log = directory.path().join("log");
     Provider::start().await?;
     let arguments = format!(
@@ -215,11 +210,9 @@ async fn log_in_and_out(program: &Path) -> Result<()> {
          --redirect-url=http://office.test/oauth2/callback --whitelist-domain=office.test --reverse-proxy \
          --upstream=static://202 --set-xauthrequest --set-authorization-header"
     );
-    let (mut command, output) = (Command::new(program), File::create(&log)?);
-    command.env_clear().args(arguments.split(' ')).stdout(output.try_clone()?).stderr(output);
-    let oauth2_proxy = ChildGuard::spawn(&mut command)?;
-    until(TIMEOUT, "oauth2-proxy listens", || Ok(TcpStream::connect(OAUTH2_PROXY).is_ok()))
-        .with_context(|| tail(&log, 40))?;
+    let mut command = Command::new(program);
+    command.env_clear().args(arguments.split(' '));
+    let oauth2_proxy = external_service::start(&mut command, OAUTH2_PROXY, &log)?;
     shop.write("shop/login.yaml", &manifests())?;
     let up = shop.up(&Options { replicas: 1, ..Options::default() })?;
     let browser = |user| Browser { proxy: up.file().http, user, cookies: BTreeMap::new() };

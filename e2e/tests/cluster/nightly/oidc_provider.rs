@@ -1,19 +1,18 @@
 //! Chromium logs in through npm's oidc-provider, with the manifests of the guide and two proxies that share no state.
 
-use std::fs::{self, File};
-use std::net::TcpStream;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result};
 use e2e::cluster::built;
-use e2e::machine::network::Network;
-use e2e::process::{ChildGuard, Options, TIMEOUT, Up, scalwsctl, tail};
+use e2e::process::{ChildGuard, Options, TIMEOUT, Up, scalwsctl};
 use e2e::shop::{Pair, Shop};
 use serde_json::{Value, json};
 use testkit::until;
 use tokio::runtime::Runtime;
 
+use super::external_service;
 use crate::browser::Browser;
 use crate::guides::markdown;
 
@@ -41,16 +40,13 @@ fn balance_to(proxy: &Up) -> Result<Runtime> {
 }
 
 fn start_provider(package: &Path, pair: &Pair, directory: &Path) -> Result<ChildGuard> {
-    let (pem, log) = (directory.join("provider.pem"), directory.join("provider.log"));
+    let pem = directory.join("provider.pem");
     fs::write(&pem, format!("{}{}", pair.key, pair.certificate))?;
-    let output = File::create(&log)?;
+
     let mut command = Command::new("node");
     command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/oidc_provider.mjs")).arg(package);
     command.args([ISSUER, &format!("{SITE}{LOGIN_PATH}/callback")]).arg(&pem);
-    let provider = ChildGuard::spawn(command.stdout(output.try_clone()?).stderr(output))?;
-    let listens = || Ok(TcpStream::connect(ISSUER.trim_start_matches("https://")).is_ok());
-    until(TIMEOUT, "the provider listens", listens).with_context(|| tail(&log, 40))?;
-    Ok(provider)
+    external_service::start(&mut command, ISSUER.trim_start_matches("https://"), &directory.join("provider.log"))
 }
 
 /// Returns the manifests of the guide, and the Secrets and permission that they need.
@@ -119,22 +115,18 @@ fn chromium_logs_in_and_out_through_a_real_provider() -> Result<()> {
         testkit::not_run("a real login", "missing: oidc-provider; `cargo xtask nightly cluster oidc` installs it");
         return Ok(());
     };
-    let Some(network) = Network::new(true) else {
-        testkit::not_run("a real login", "failed to create a network namespace; it needs root and iproute2");
-        return Ok(());
-    };
-    // An issuer must not have a loopback address.
-    network.ip(&["route", "add", "local", "192.0.2.0/24", "dev", "lo"])?;
-    network.enter()?;
+    let Some(_network) = external_service::enter_network("a real login")? else { return Ok(()) };
 
     let directory = tempfile::tempdir()?;
-    let (provider_pair, site_pair) = (Pair::new("192.0.2.1")?, Pair::new("office.example.com")?);
+    let provider_pair = Pair::new("192.0.2.1")?;
+    let site_pair = Pair::new("office.example.com")?;
     let provider = start_provider(&package, &provider_pair, directory.path())?;
     let shops = [Shop::copy()?, Shop::copy()?];
     let set_key =
         |shop: &Shop, key: &str| shop.write("login.yaml", &manifests(&provider_pair, &site_pair, &key.repeat(32))?);
     let start = |shop: &Shop| set_key(shop, "a").and_then(|()| shop.up(&Options { replicas: 1, ..Options::default() }));
-    let (first, second) = (start(&shops[0])?, start(&shops[1])?);
+    let first = start(&shops[0])?;
+    let second = start(&shops[1])?;
 
     let why = scalwsctl(["why", "ingress/office", "-n", "shop", "--state", &shops[0].state().to_string_lossy()])?;
     let why = String::from_utf8(why.stdout)?;
