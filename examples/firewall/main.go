@@ -6,14 +6,17 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"hash/maphash"
 	"log"
+	"math/bits"
 	"net"
 	"net/netip"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 
 	coreruleset "github.com/corazawaf/coraza-coreruleset/v4"
@@ -24,21 +27,40 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/tap"
+	"google.golang.org/protobuf/proto"
+)
+
+// These limits keep the process within the memory limit in firewall.yaml.
+const (
+	// receivingBytesMax limits the calls whose message has not arrived yet.
+	receivingBytesMax = 64 << 20
+	// queueBytesMax limits the calls that wait or are being inspected.
+	queueBytesMax = 64 << 20
+	// callBytes is an estimate of what a call holds besides its message. The proxy opens a connection for each.
+	callBytes = 32 << 10
 )
 
 type firewall struct {
-	waf     coraza.WAF
-	clients *clientQueues
+	waf   coraza.WAF
+	queue *queue
 }
 
 // Check admits a request unless a rule interrupts it. After an error, the proxy returns 500.
 func (f firewall) Check(ctx context.Context, check *authv3.CheckRequest) (*authv3.CheckResponse, error) {
+	ctx.Value(receivedKey{}).(func())()
+
 	attributes := check.GetAttributes()
-	release, err := f.clients.acquire(ctx, attributes.GetSource().GetAddress().GetSocketAddress().GetAddress())
-	if err != nil {
-		return nil, err
+	call := newCall(attributes)
+	f.queue.add(call)
+	defer f.queue.finish(call)
+	select {
+	case <-call.started:
+	case <-call.rejected:
+		return deny(typev3.StatusCode_ServiceUnavailable), nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
-	defer release()
 
 	tx := f.waf.NewTransactionWithID(attributes.GetRequest().GetHttp().GetId())
 	defer tx.Close()
@@ -51,16 +73,18 @@ func (f firewall) Check(ctx context.Context, check *authv3.CheckRequest) (*authv
 	if interruption == nil {
 		return &authv3.CheckResponse{Status: &status.Status{Code: int32(codes.OK)}}, nil
 	}
-
-	code := typev3.StatusCode_Forbidden
-	if interruption.Status >= 400 {
-		code = typev3.StatusCode(interruption.Status)
+	if interruption.Status < 400 {
+		return deny(typev3.StatusCode_Forbidden), nil
 	}
+	return deny(typev3.StatusCode(interruption.Status)), nil
+}
+
+func deny(code typev3.StatusCode) *authv3.CheckResponse {
 	denied := &authv3.DeniedHttpResponse{Status: &typev3.HttpStatus{Code: code}}
 	return &authv3.CheckResponse{
 		Status:       &status.Status{Code: int32(codes.PermissionDenied)},
 		HttpResponse: &authv3.CheckResponse_DeniedResponse{DeniedResponse: denied},
-	}, nil
+	}
 }
 
 // inspect runs the two request phases.
@@ -100,55 +124,142 @@ func inspect(tx types.Transaction, attributes *authv3.AttributeContext) (*types.
 	return tx.ProcessRequestBody()
 }
 
-// waitingMax limits the memory that the requests of one client hold.
-const waitingMax = 256
-
-// clientQueues lets each client run one inspection at a time. An inspection can take a second of CPU time and cannot be
-// cancelled, so a burst from one client would otherwise make the requests of all others time out.
-type clientQueues struct {
-	seed maphash.Seed
-	// Clients with the same hash share a queue.
-	queues [4096]struct{ waiting, running chan struct{} }
+// call is a request in the queue.
+type call struct {
+	// client is an IPv4 address or an IPv6 /64. It contains a slash, so it never equals a host.
+	client, host string
+	bytes        int
+	// The sizes in one class differ by less than a factor of 16.
+	class             int
+	started, rejected chan struct{}
 }
 
-func newClientQueues() *clientQueues {
-	all := &clientQueues{seed: maphash.MakeSeed()}
-	for i := range all.queues {
-		all.queues[i].waiting = make(chan struct{}, waitingMax)
-		all.queues[i].running = make(chan struct{}, 1)
+func newCall(attributes *authv3.AttributeContext) *call {
+	ip, _ := netip.ParseAddr(attributes.GetSource().GetAddress().GetSocketAddress().GetAddress())
+	client, _ := ip.Prefix(min(ip.BitLen(), 64))
+	host, _, _ := strings.Cut(attributes.GetRequest().GetHttp().GetHost(), ":")
+	size := proto.Size(attributes)
+	return &call{
+		client:   client.String(),
+		host:     host,
+		bytes:    size + callBytes,
+		class:    bits.Len(uint(size)) / 4,
+		started:  make(chan struct{}),
+		rejected: make(chan struct{}),
 	}
-	return all
 }
 
-// acquire waits until the client has no inspection running, or the proxy has cancelled the call. After a success, the
-// caller must call release.
-func (all *clientQueues) acquire(ctx context.Context, address string) (release func(), err error) {
-	queue := &all.queues[maphash.Comparable(all.seed, clientOf(address))%uint64(len(all.queues))]
+// queue ranks a call by its bytes plus those that its client and its host have in the queue. The lowest rank starts
+// first, and a full queue rejects the highest.
+//
+// The time of an inspection grows with the size, can reach seconds, and cannot be cancelled. Each size class therefore
+// has its own workers, so that small calls do not wait for large ones that have already started.
+type queue struct {
+	workers int
+
+	mutex   sync.Mutex
+	waiting []*call
+	running map[int]int    // calls by class
+	bytesOf map[string]int // by client and by host, waiting or running
+	bytes   int
+}
+
+// add queues a call. The caller must call finish, even if the call never starts.
+func (q *queue) add(c *call) {
+	q.mutex.Lock()
+	defer q.mutex.Unlock()
+
+	q.charge(c, c.bytes)
+	if q.running[c.class] < q.workers {
+		q.running[c.class]++
+		close(c.started)
+	} else {
+		q.waiting = append(q.waiting, c)
+	}
+
+	for q.bytes > queueBytesMax && len(q.waiting) > 0 {
+		last := slices.MaxFunc(q.waiting, q.compare)
+		q.stopWaiting(last)
+		q.charge(last, -last.bytes)
+		close(last.rejected)
+	}
+}
+
+// finish removes a call, and passes its worker to the next one of its class.
+func (q *queue) finish(c *call) {
+	q.mutex.Lock()
+	defer q.mutex.Unlock()
+
 	select {
-	case queue.waiting <- struct{}{}:
-		defer func() { <-queue.waiting }()
+	case <-c.rejected:
+		return
 	default:
-		return nil, errors.New("too many requests from this client")
+	}
+	q.charge(c, -c.bytes)
+	if q.stopWaiting(c) {
+		return
 	}
 
-	select {
-	case queue.running <- struct{}{}:
-		return func() { <-queue.running }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	sameClass := slices.DeleteFunc(slices.Clone(q.waiting), func(other *call) bool { return other.class != c.class })
+	if len(sameClass) == 0 {
+		q.running[c.class]--
+		return
+	}
+	next := slices.MinFunc(sameClass, q.compare)
+	q.stopWaiting(next)
+	close(next.started)
+}
+
+func (q *queue) compare(a, b *call) int {
+	rank := func(c *call) int { return c.bytes + q.bytesOf[c.client] + q.bytesOf[c.host] }
+	return rank(a) - rank(b)
+}
+
+// stopWaiting reports whether the call was waiting.
+func (q *queue) stopWaiting(c *call) bool {
+	at := slices.Index(q.waiting, c)
+	if at >= 0 {
+		q.waiting = slices.Delete(q.waiting, at, at+1)
+	}
+	return at >= 0
+}
+
+func (q *queue) charge(c *call, bytes int) {
+	q.bytes += bytes
+	for _, key := range []string{c.client, c.host} {
+		q.bytesOf[key] += bytes
+		if q.bytesOf[key] == 0 {
+			delete(q.bytesOf, key)
+		}
 	}
 }
 
-// clientOf returns an IPv4 address, or the /64 of an IPv6 address.
-func clientOf(address string) netip.Prefix {
-	ip, _ := netip.ParseAddr(address)
-	prefix, _ := ip.Prefix(min(ip.BitLen(), 64))
-	return prefix
+// receivedKey is the context key of the function that Check calls once it has the message.
+type receivedKey struct{}
+
+// limitReceiving enforces receivingBytesMax, because gRPC buffers a whole message before the queue can see it.
+func limitReceiving() tap.ServerInHandle {
+	var receiving atomic.Int64
+	return func(ctx context.Context, info *tap.Info) (context.Context, error) {
+		// The proxy always declares the length.
+		length, _ := strconv.ParseUint(strings.Join(info.Header.Get("content-length"), ""), 10, 32)
+		bytes := int64(length) + callBytes
+		// A call must leave room for 16 more of its size, so that smaller calls still fit when large ones do not.
+		if receiving.Add(bytes)+16*bytes > receivingBytesMax {
+			receiving.Add(-bytes)
+			return nil, errors.New("too many calls are arriving")
+		}
+
+		received := sync.OnceFunc(func() { receiving.Add(-bytes) })
+		context.AfterFunc(ctx, received)
+		return context.WithValue(ctx, receivedKey{}, received), nil
+	}
 }
 
 func main() {
 	address := flag.String("listen", ":9001", "the address to listen on")
 	path := flag.String("rules", "rules.conf", "the file with the SecLang directives")
+	workers := flag.Int("workers", 2, "the number of concurrent inspections for each size class")
 	flag.Parse()
 
 	rules, err := os.ReadFile(*path)
@@ -168,8 +279,9 @@ func main() {
 	if err != nil {
 		log.Fatalf("failed to listen: %v", err)
 	}
-	server := grpc.NewServer()
-	authv3.RegisterAuthorizationServer(server, firewall{waf, newClientQueues()})
+	server := grpc.NewServer(grpc.InTapHandle(limitReceiving()))
+	calls := &queue{workers: *workers, running: map[int]int{}, bytesOf: map[string]int{}}
+	authv3.RegisterAuthorizationServer(server, firewall{waf, calls})
 	terminated, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	context.AfterFunc(terminated, server.GracefulStop)
 	if err := server.Serve(listener); err != nil {

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use e2e::cluster::built;
 use e2e::http_client::Connection;
-use e2e::machine::network::Network;
-use e2e::process::{ChildGuard, Options, TIMEOUT, tail};
+use e2e::process::{Options, TIMEOUT, tail};
 use e2e::shop::{Shop, ingress};
-use futures_util::future::join_all;
+use e2e::swarm::usage;
+use futures_util::future::try_join_all;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -26,16 +26,20 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testkit::until;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
+use super::external_service;
+
 const MANIFESTS: &str = include_str!("../../../../examples/firewall/firewall.yaml");
 const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/firewall/rules.conf");
 const FIREWALL: &str = "192.0.2.1:9001";
 const BACKEND: &str = "192.0.2.2:8080";
+/// `GOMEMLIMIT` and the memory limit in the manifests.
+const GO_MEMORY_LIMIT: &str = "400MiB";
+const MEMORY_LIMIT_MIB: u64 = 512;
 
 /// Coraza blocks these tests for a part that the proxy never forwards: a header such as `X_Filename` or `X.Filename`,
 /// or bytes after a head without `Content-Length`. The rest of each request is harmless.
@@ -67,7 +71,7 @@ fn cases(program: &Path) -> Result<Vec<Case>> {
     String::from_utf8(output.stdout)?.lines().map(case).collect()
 }
 
-/// Returns the example with its endpoints, a fleet that requires it, and Ingresses for gRPC and for all other hosts.
+/// Returns the example with its endpoints, a fleet that requires it, and the Ingresses.
 fn manifests() -> String {
     let slice = |namespace: &str, service: &str, port_name: &str, address: &str| {
         let (ip, port) = address.split_once(':').expect("an address with a port");
@@ -94,6 +98,7 @@ fn manifests() -> String {
         slice("shop", "app", "http", BACKEND),
         fleet,
         annotated("app", "localhost", "proxy-body-size: '0'"),
+        ingress("shop", "other", "other.test", "app", 80),
         annotated("grpc", "grpc.test", "backend-protocol: GRPC"),
     ]
     .join("---\n")
@@ -189,25 +194,119 @@ async fn streaming_call(port: u16) -> Result<StatusCode> {
     Ok(timeout(TIMEOUT, client.send_request(call.body(body)?)).await??.status())
 }
 
-/// Posts a form from the address `127.0.0.CLIENT`, and returns the status.
-async fn post_form(port: u16, client: u8, form: String) -> Result<StatusCode> {
-    let request =
-        Request::post("/").header(HOST, "localhost").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-    let mut connection = Connection::open_from([127, 0, 0, client].into(), ([127, 0, 0, 1], port).into()).await?;
-    Ok(connection.request(request.body(form.into())?).await?.status)
+/// A form, and who sends it where.
+#[derive(Clone)]
+struct Form {
+    /// The last byte of the source address, which is in 127.0.0.0/24.
+    client: u8,
+    host: &'static str,
+    body: Bytes,
 }
 
-/// Sends more expensive forms than the firewall can inspect before they time out, while another client sends small ones.
-async fn flood(port: u16) -> Result<()> {
-    let expensive = format!("q={}", "select+a+".repeat(14_000));
-    let attack = tokio::spawn(join_all((0..100).map(|_| post_form(port, 2, expensive.clone()))));
-    while !attack.is_finished() {
-        assert_eq!(post_form(port, 3, format!("q={}", "hello+world+".repeat(700))).await?, StatusCode::OK);
+impl Form {
+    /// Returns a form for `localhost` with one field, in which `words` repeats for about `kib` KiB.
+    fn new(client: u8, words: &str, kib: usize) -> Form {
+        let body = format!("q={}", words.repeat((kib << 10) / words.len()));
+        Form { client, host: "localhost", body: body.into() }
     }
 
-    let has_timed_out = |status: &Result<StatusCode>| matches!(status, Ok(StatusCode::INTERNAL_SERVER_ERROR));
-    ensure!(attack.await?.iter().any(has_timed_out), "the flood did not overload the firewall");
-    assert_eq!(post_form(port, 2, "q=1".to_owned()).await?, StatusCode::OK, "the client must recover");
+    fn honest(client: u8, kib: usize) -> Form {
+        Form::new(client, "hello+world+", kib)
+    }
+
+    /// Returns a form that is slow to inspect.
+    fn expensive(client: u8, kib: usize) -> Form {
+        Form::new(client, "select+a+", kib)
+    }
+
+    async fn post(self, port: u16) -> Result<StatusCode> {
+        let request =
+            Request::post("/").header(HOST, self.host).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let source = [127, 0, 0, self.client].into();
+        let mut connection = Connection::open_from(source, ([127, 0, 0, 1], port).into()).await?;
+        Ok(connection.request(request.body(self.body.into())?).await?.status)
+    }
+}
+
+/// Overloads the firewall with `attack`, while `honest` must pass again and again. The attacker must recover afterwards.
+async fn flood(port: u16, attack: Vec<Form>, honest: Form) -> Result<()> {
+    let repeated = attack[0].clone();
+    let attack = tokio::spawn(try_join_all(attack.into_iter().map(|form| form.post(port))));
+    while !attack.is_finished() {
+        let status = honest.clone().post(port).await?;
+        ensure!(status == StatusCode::OK, "the honest client got {status}");
+    }
+    ensure!(attack.await??.iter().any(StatusCode::is_server_error), "the flood did not overload the firewall");
+
+    let status = repeated.post(port).await?;
+    ensure!(!status.is_server_error(), "the attacker still gets {status} after the flood");
+    Ok(())
+}
+
+async fn floods_delay_only_the_attacker(port: u16) -> Result<()> {
+    let burst = try_join_all((0..500).map(|_| Form::honest(2, 0).post(port))).await?;
+    ensure!(burst.iter().all(StatusCode::is_success), "an honest burst from one address got {burst:?}");
+
+    let large = vec![Form::expensive(2, 124); 100];
+    flood(port, large.clone(), Form::honest(3, 127)).await.context("a larger form from another address")?;
+    flood(port, large, Form::honest(2, 24)).await.context("a smaller form from the same address")?;
+
+    let other_host = Form { host: "other.test", ..Form::honest(2, 12) };
+    flood(port, vec![Form::expensive(2, 7); 800], other_host).await.context("a larger form for another host")?;
+
+    let distributed = (10..110).map(|client| Form::expensive(client, 124)).collect();
+    flood(port, distributed, Form::honest(2, 8)).await.context("an attacker with many addresses")
+}
+
+/// Encodes `value` as a Protobuf field inside of nested messages. `tags` starts with the outermost.
+fn nested(tags: &[u32], value: &[u8]) -> Bytes {
+    let mut message = value.to_vec();
+    for tag in tags.iter().rev() {
+        let inner = std::mem::take(&mut message);
+        prost::encoding::bytes::encode(*tag, &inner, &mut message);
+    }
+    message.into()
+}
+
+/// Calls the firewall on a new connection, as a proxy does, and returns whether it responded within five seconds.
+///
+/// `request` is a `CheckRequest` without a source. A concatenation of messages decodes as one.
+async fn check(client: u16, request: Bytes) -> Result<bool> {
+    let source = nested(&[1, 1, 1, 1, 2], format!("10.0.{}.{}", client / 256, client % 256).as_bytes());
+    let length = u32::try_from(source.len() + request.len())?.to_be_bytes();
+    let body = Full::new(Bytes::from([&[0], &length[..], &source].concat()).chain(request));
+    let call = Request::post("http://firewall/envoy.service.auth.v3.Authorization/Check");
+    let call = call.header(CONTENT_TYPE, "application/grpc").body(body)?;
+
+    let stream = TokioIo::new(TcpStream::connect(FIREWALL).await?);
+    let (mut sender, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await?;
+    tokio::spawn(connection);
+    Ok(timeout(Duration::from_secs(5), sender.send_request(call)).await.is_ok())
+}
+
+/// Sends 1 GB of calls at once. They bypass the proxy, because the limits of a single one would stop them.
+async fn many_addresses_do_not_exhaust_the_memory(port: u16, pid: u32) -> Result<()> {
+    let form = Form::expensive(2, 124);
+    let content_type = [nested(&[1], b"content-type"), nested(&[2], b"application/x-www-form-urlencoded")].concat();
+    // The method, headers, path, host and protocol, and the body as text and as bytes.
+    let fields: [(u32, &[u8]); 7] = [
+        (2, b"POST"),
+        (3, &content_type),
+        (4, b"/"),
+        (5, b"localhost"),
+        (10, b"HTTP/1.1"),
+        (11, &form.body),
+        (12, &form.body),
+    ];
+    let request = Bytes::from(fields.map(|(tag, value)| nested(&[1, 4, 2, tag], value)).concat());
+    let responded = try_join_all((0..4_000).map(|client| check(client, request.clone()))).await?;
+    ensure!(responded.contains(&false), "no call had to wait");
+
+    let peak_mib = usage::memory(pid)?.peak >> 10;
+    eprintln!("the firewall used at most {peak_mib} MiB");
+    ensure!(peak_mib < MEMORY_LIMIT_MIB, "the firewall used {peak_mib} MiB");
+    let status = form.post(port).await?;
+    ensure!(!status.is_server_error(), "a large form still gets {status} after the flood");
     Ok(())
 }
 
@@ -217,13 +316,8 @@ fn nothing_that_coraza_blocks_reaches_the_backend_and_uploads_and_streams_do() -
         testkit::not_run("a real firewall", "missing: the firewall; `cargo xtask nightly cluster coraza` builds it");
         return Ok(());
     };
-    let Some(network) = Network::new(true) else {
-        testkit::not_run("a real firewall", "failed to create a network namespace; it needs root and iproute2");
-        return Ok(());
-    };
-    // Each loopback endpoint would get an echo server.
-    network.ip(&["route", "add", "local", "192.0.2.0/24", "dev", "lo"])?;
-    network.enter()?;
+    let Some(_network) = external_service::enter_network("a real firewall")? else { return Ok(()) };
+    usage::raise_descriptors();
     Runtime::new()?.block_on(protect(&firewall, &cases(&crs_requests)?))
 }
 
@@ -232,10 +326,8 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let log = directory.path().join("log");
     let mut command = Command::new(program);
-    command.args(["-listen", FIREWALL, "-rules", RULES]).stderr(File::create(&log)?);
-    let firewall = ChildGuard::spawn(&mut command)?;
-    until(TIMEOUT, "the firewall listens", || Ok(std::net::TcpStream::connect(FIREWALL).is_ok()))
-        .with_context(|| tail(&log, 40))?;
+    command.args(["-listen", FIREWALL, "-rules", RULES]).env("GOMEMLIMIT", GO_MEMORY_LIMIT);
+    let firewall = external_service::start(&mut command, FIREWALL, &log)?;
 
     let received = backend().await?;
     shop.write("firewall.yaml", &manifests())?;
@@ -246,11 +338,12 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     assert_eq!(upload(port, "<script>alert(1)</script>").await?, StatusCode::FORBIDDEN);
     assert_eq!(streaming_call(port).await?, StatusCode::OK, "{}", tail(&log, 10));
     let padded = "a&".repeat(1000) + "q=%3Cscript%3Ealert(1)%3C/script%3E";
-    assert_eq!(post_form(port, 1, padded).await?, StatusCode::BAD_REQUEST);
+    assert_eq!(Form { client: 1, host: "localhost", body: padded.into() }.post(port).await?, StatusCode::BAD_REQUEST);
     let repeated = b"GET / HTTP/1.1\r\nHost: localhost\r\nX-A: a\r\nX-A: () { :;}; a\r\n\r\n";
     assert_eq!(status_line(port, repeated).await?.as_deref(), Some("HTTP/1.1 403"));
     replay(port, cases, &received).await?;
-    flood(port).await?;
+    floods_delay_only_the_attacker(port).await?;
+    many_addresses_do_not_exhaust_the_memory(port, firewall.0.id()).await?;
 
     drop(firewall);
     assert_eq!(upload(port, "holiday").await?, StatusCode::INTERNAL_SERVER_ERROR, "the route must fail closed");
