@@ -15,9 +15,10 @@ use crate::ingress::rules::FleetView;
 use crate::model::HostKey;
 use crate::owner_table::{Row, Scope};
 use crate::tenancy::domains::Assignment;
+use crate::tenancy::host_grants::Grants;
 use crate::tenancy::owner::{self, Wildcard};
 use crate::tenancy::port_claims::{Claim, PortClaims};
-use crate::tenancy::port_owner::{Contest, Grants, HostOwners, Wider};
+use crate::tenancy::port_owner::{Contest, HostOwners, Wider};
 
 /// The result of the unit of a host.
 #[derive(Default)]
