@@ -32,6 +32,8 @@ const ISTIO_ROOT: &str = "istio-system";
 const PROTECTIVE_WORDS: &str = "auth authentication authorization oauth oidc jwt mtls waf wafv2 modsecurity allowlist \
     allow-list whitelist denylist deny-list blacklist blocklist inbound-cidrs middlewares plugins plugin-config \
     policies backend-config tls-options security-groups snippet snippets";
+/// Pomerium requires a login unless an annotation says otherwise, so any of its annotations is a sign of one.
+const POMERIUM_PREFIX: &str = "ingress.pomerium.io";
 /// The maximum number of targets that one message names.
 const MAX_TARGETS: usize = 3;
 
@@ -100,7 +102,8 @@ impl<'a> Served<'a> {
             let Some((prefix, name)) = key.split_once('/') else { return false };
             let is_ours = prefix == "scalws.io" || kind == ObjectKind::Ingress && self.prefixes.contains(prefix);
             let name = format!("-{}-", name.replace(['.', '_'], "-"));
-            !is_ours && PROTECTIVE_WORDS.split(' ').any(|word| name.contains(&format!("-{word}-")))
+            let has_word = PROTECTIVE_WORDS.split(' ').any(|word| name.contains(&format!("-{word}-")));
+            !is_ours && (has_word || prefix == POMERIUM_PREFIX)
         };
         let keys = object["metadata"]["annotations"].as_object().into_iter().flat_map(|all| all.keys());
         keys.filter(is_foreign)

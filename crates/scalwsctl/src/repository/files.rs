@@ -14,6 +14,8 @@ use super::layout::normalize;
 pub(super) const STDIN: &str = "/dev/stdin";
 /// Bounds the memory for an endless stream. The rendered manifests of a cluster can exceed the limit for one file.
 const MAX_STREAM_BYTES: u64 = 256 * 1024 * 1024;
+/// The extensions that template engines add to the name of a YAML file.
+const TEMPLATE_EXTENSIONS: [&str; 7] = ["envsubst", "gotmpl", "j2", "jinja", "template", "tmpl", "tpl"];
 
 /// Reads files and directories, and standard input for `-`. Each is read once.
 pub(super) fn read(paths: &[PathBuf]) -> Result<BTreeMap<PathBuf, FileBytes>> {
@@ -37,10 +39,7 @@ fn read_path(path: &Path, roots: &[PathBuf]) -> io::Result<Vec<(PathBuf, FileByt
     for (file, bytes) in manifests::read_files(path)? {
         files.push((normalize(&path.join(&*file)), bytes));
     }
-    for link in links_to_other_directories(path, roots) {
-        let why = "it is a symlink, which is not followed; add its target to the input";
-        files.push((normalize(&link), Err(Unreadable::Directory(why.to_owned()))));
-    }
+    files.extend(skipped_entries(path, roots));
     Ok(files)
 }
 
@@ -53,24 +52,39 @@ fn read_stream(stream: impl Read) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns the symlinks below `directory` to a directory that none of the canonical `roots` includes.
-/// [`manifests::read_files`] skips them without an error, but it does report a directory that cannot be listed.
-fn links_to_other_directories(directory: &Path, roots: &[PathBuf]) -> Vec<PathBuf> {
-    let mut links = Vec::new();
+/// Returns what [`manifests::read_files`] skips below `directory` without an error, but may hide an Ingress: templates
+/// of YAML files, and symlinks to a directory that none of the canonical `roots` includes.
+fn skipped_entries(directory: &Path, roots: &[PathBuf]) -> Vec<(PathBuf, FileBytes)> {
+    let mut skipped = Vec::new();
+    // `read_files` has reported a directory that cannot be listed.
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
-        if !manifests::is_scanned(directory, &path) || !path.is_dir() {
-            continue;
-        }
-        if !path.is_symlink() {
-            links.extend(links_to_other_directories(&path, roots));
+        if !manifests::is_scanned(directory, &path) {
             continue;
         }
 
-        let Ok(target) = path.canonicalize() else { continue };
-        if !roots.iter().any(|root| manifests::is_scanned(root, &target)) {
-            links.push(path);
+        if path.is_file() && is_yaml_template(&path) {
+            let bytes = File::open(&path).and_then(read_stream);
+            skipped
+                .push((normalize(&path), bytes.map(Into::into).map_err(|error| Unreadable::File(error.to_string()))));
+        } else if path.is_dir() && !path.is_symlink() {
+            skipped.extend(skipped_entries(&path, roots));
+        } else if path.is_dir() && !is_included(&path, roots) {
+            let why = "it is a symlink, which is not followed; add its target to the input";
+            skipped.push((normalize(&path), Err(Unreadable::Directory(why.to_owned()))));
         }
     }
-    links
+    skipped
+}
+
+/// Returns whether a file has a name like `ingress.yaml.j2`.
+fn is_yaml_template(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let Some((stem, extension)) = name.rsplit_once('.') else { return false };
+    TEMPLATE_EXTENSIONS.contains(&extension) && (stem.ends_with(".yaml") || stem.ends_with(".yml"))
+}
+
+/// Returns whether reading the canonical `roots` includes the target of `link`.
+fn is_included(link: &Path, roots: &[PathBuf]) -> bool {
+    link.canonicalize().is_ok_and(|target| roots.iter().any(|root| manifests::is_scanned(root, &target)))
 }

@@ -223,6 +223,8 @@ items:
             ("Ingress", "web", "alb.ingress.kubernetes.io/auth-type", true),
             ("Ingress", "web", "haproxy.router.openshift.io/ip_whitelist", true),
             ("Ingress", "web", "haproxy.org/allow-list", true),
+            ("Ingress", "web", "ingress.pomerium.io/policy", true),
+            ("Ingress", "web", "helm.sh/resource-policy", false),
             ("HTTPRoute", "web", "konghq.com/plugins", true),
             ("HTTPRoute", "web", "nginx.ingress.kubernetes.io/auth-url", true),
             ("Service", "web", "cloud.google.com/backend-config", true),

@@ -529,3 +529,15 @@ fn a_symlink_to_a_directory_is_an_error_unless_its_target_is_in_the_input() {
     assert_eq!(lint(&[&input]), FAILED);
     assert_eq!(lint(&[&input, &target]), SUCCESS);
 }
+
+#[test]
+fn a_template_of_an_ingress_fails_strict_mode_but_a_backup_is_not_read() {
+    for (name, expected) in [("b.yaml.j2", FAILED), ("b.yml.gotmpl", FAILED), ("b.yaml.bak", SUCCESS)] {
+        let input = tempfile::tempdir().unwrap();
+        std::fs::write(input.path().join("a.yaml"), format!("{SERVICE}\n---\n{INGRESS}")).unwrap();
+        std::fs::write(input.path().join(name), INGRESS.replace("example.com", "{{ zone }}")).unwrap();
+
+        let strict = LintArguments { manifests: vec![input.path().to_owned()], strict: true, ..arguments() };
+        assert_eq!(run(&strict), expected, "{name}");
+    }
+}
