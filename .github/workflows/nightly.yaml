@@ -30,6 +30,8 @@ jobs:
           - job: serial
           - job: upgrade
           - job: release
+          - job: dockerfile
+          - job: oldest-kubernetes
           - job: fault-pairs
           - job: soak
           - job: memory

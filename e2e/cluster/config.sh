@@ -2,6 +2,7 @@
 # shellcheck shell=bash
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 : "${BIN:=$here/../../target/cluster/current/bin}" # the binaries from `cargo xtask cluster build`
+: "${KUBERNETES_BIN:=$BIN}"          # kube-apiserver, kubelet and the other servers, to test another version
 : "${NODE:=1}"                       # how many nodes; 0: control plane only (no containerd, kubelet, kube-proxy)
 : "${KCM:=1}"                        # 0: no controller manager
 : "${SCHED:=$((NODE > 0))}"          # 0: no scheduler

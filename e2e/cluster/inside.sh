@@ -70,7 +70,7 @@ if [ "$i" = 1 ]; then
     --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380 \
     --initial-cluster n=http://127.0.0.1:2380
   # shellcheck disable=SC2086
-  start kube-apiserver "$BIN/kube-apiserver" \
+  start kube-apiserver "$KUBERNETES_BIN/kube-apiserver" \
     --etcd-servers http://127.0.0.1:2379 \
     --bind-address 0.0.0.0 --secure-port 6443 --advertise-address "$ip" \
     --tls-cert-file "$pki/apiserver.crt" --tls-private-key-file "$pki/apiserver.key" \
@@ -120,9 +120,9 @@ if [ "$NODE" -gt 0 ]; then
   fill 10-bridge.conflist /run/cni/net.d/10-bridge.conflist
   start containerd containerd --config /run/containerd.toml
   until [ -S /run/containerd/containerd.sock ]; do sleep 0.05; done # kubelet exits if the socket is missing
-  start kubelet "$BIN/kubelet" --config /run/kubelet.yaml --kubeconfig "$pki/kubelet-$i.kubeconfig" \
+  start kubelet "$KUBERNETES_BIN/kubelet" --config /run/kubelet.yaml --kubeconfig "$pki/kubelet-$i.kubeconfig" \
     --hostname-override "$name" --node-ip "$ip" --root-dir /var/lib/kubelet
-  start kube-proxy "$BIN/kube-proxy" --config /run/kube-proxy.yaml --hostname-override "$name"
+  start kube-proxy "$KUBERNETES_BIN/kube-proxy" --config /run/kube-proxy.yaml --hostname-override "$name"
 fi
 
 # --- controllers
@@ -130,12 +130,12 @@ if [ "$i" = 1 ]; then
   until curl -sfk https://127.0.0.1:6443/readyz >/dev/null 2>&1; do sleep 0.1; done
   # One client per controller, and at the default rate their first requests take seconds: hence qps and burst.
   # shellcheck disable=SC2086
-  [ "$KCM" = 0 ] || start kube-controller-manager "$BIN/kube-controller-manager" \
+  [ "$KCM" = 0 ] || start kube-controller-manager "$KUBERNETES_BIN/kube-controller-manager" \
     --kubeconfig "$pki/kube-controller-manager.kubeconfig" \
     --leader-elect=false --use-service-account-credentials --kube-api-qps 500 --kube-api-burst 1000 --bind-address 127.0.0.1 \
     --service-account-private-key-file "$pki/sa.key" --root-ca-file "$pki/ca.crt" \
     --cluster-signing-cert-file "$pki/ca.crt" --cluster-signing-key-file "$pki/ca.key" $KCM_ARGS
-  [ "$SCHED" = 0 ] || start kube-scheduler "$BIN/kube-scheduler" --kubeconfig "$pki/kube-scheduler.kubeconfig" \
+  [ "$SCHED" = 0 ] || start kube-scheduler "$KUBERNETES_BIN/kube-scheduler" --kubeconfig "$pki/kube-scheduler.kubeconfig" \
     --leader-elect=false --bind-address 127.0.0.1
   [ "$LB" = 0 ] || [ "$NODE" = 0 ] || start lb env PATH="$BIN:$PATH" KUBECONFIG="$state/kubeconfig" "$here/lb.sh"
 fi

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
+use clap::ValueEnum;
 
 use crate::command::{self, cargo};
 use crate::repository;
@@ -11,7 +12,7 @@ use crate::repository;
 pub(crate) const NAMES: [&str; 4] = ["scalwsctl", "scalwsd", "scalws-controller", "scalws-agent"];
 
 /// A Cargo profile in the workspace manifest.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum Profile {
     /// What the tests use. The binaries have test hooks.
     Dev,

@@ -80,6 +80,8 @@ enum Verb {
     Bench(bench::Options),
     /// Run the long checks: all seeds, full model check, soak, upgrade, release, planted bugs, counts and fuzzing
     Nightly(nightly::Options),
+    /// Build the programs, and collect the files that the Dockerfile copies into the images
+    ImageContext(release::context::Options),
     /// Build the images, charts, manifests, CLI, SBOM and checksums of this version
     Release(release::Options),
     /// Push the images and charts of a release to its registry, and sign them and the checksums
@@ -104,6 +106,7 @@ fn run(verb: Verb) -> Result<()> {
         Verb::Fuzz(options) => fuzz::run(&options),
         Verb::Bench(options) => bench::run(&options),
         Verb::Nightly(options) => nightly::run(&options),
+        Verb::ImageContext(options) => release::context::run(&options),
         Verb::Release(options) => release::run(&options),
         Verb::Publish(options) => release::publish::run(&options),
         Verb::Ci(options) => ci::run(&options),

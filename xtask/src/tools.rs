@@ -20,6 +20,8 @@ pub(crate) const CARGO_DENY: Tool = Tool { program: "cargo-deny", package: "carg
 pub(crate) const COSIGN: Tool = Tool { program: "cosign", package: "cosign=3.0.4" };
 pub(crate) const CRANE: Tool = Tool { program: "crane", package: "crane=0.21.6" };
 pub(crate) const HELM: Tool = Tool { program: "helm", package: "kubernetes-helm=4.2.0" };
+/// The package has all components of Kubernetes. Its minor version must be the oldest that the charts allow.
+pub(crate) const OLDEST_KUBERNETES: Tool = Tool { program: "kube-apiserver", package: "kubernetes-server=1.31.4" };
 /// Its major version must be that of the LLVM in `rustc -vV`.
 pub(crate) const LLVM_PROFDATA: Tool = Tool { program: "llvm-profdata", package: "llvm-tools=22.1.2" };
 pub(crate) const LYCHEE: Tool = Tool { program: "lychee", package: "lychee=0.23.0" };
@@ -47,5 +49,19 @@ impl Tool {
         create.args(["--channel=conda-forge", package, "--prefix"]).arg(prefix);
         command::succeed(create)?;
         Ok(pinned)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::OLDEST_KUBERNETES;
+
+    #[test]
+    fn the_oldest_tested_kubernetes_is_the_oldest_that_the_chart_allows() {
+        let (_, version) = OLDEST_KUBERNETES.package.split_once('=').unwrap();
+        let (minor, _) = version.rsplit_once('.').unwrap();
+
+        let chart = include_str!("../../charts/scalws/Chart.yaml");
+        assert!(chart.contains(&format!("kubeVersion: \">={minor}.0-0\"")), "{chart}");
     }
 }

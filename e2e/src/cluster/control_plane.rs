@@ -219,7 +219,7 @@ impl ControlPlane {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Builds the Containerfile with the test build and loads the images on every node. They are tagged with the
+    /// Builds the Dockerfile with the test build and loads the images on every node. They are tagged with the
     /// chart's `appVersion` and with `extra_tags`.
     pub fn images(&self, extra_tags: &[&str]) -> Result<()> {
         self.images_from(&program("scalwsd")?.with_file_name(""), extra_tags)

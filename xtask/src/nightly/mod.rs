@@ -10,8 +10,9 @@ use clap::{Args, ValueEnum};
 
 use self::last_runs::Run;
 use crate::command::{self, cargo};
+use crate::release::base_image;
 use crate::steps::{self, Step};
-use crate::test::discovery::{self, Test};
+use crate::test::discovery::{self, Test, Tier};
 use crate::test::runner::Runner;
 use crate::{cluster, conformance, fuzz, mutants, tools, upgrade};
 
@@ -35,6 +36,10 @@ enum Job {
     Upgrade,
     /// A release that is pushed to a local registry, verified, and installed as the install guide says
     Release,
+    /// The images that the Dockerfile compiles on a minimal Debian, installed as the quick start says
+    Dockerfile,
+    /// The quick start and the Helm lifecycle, on the oldest Kubernetes that the charts allow
+    OldestKubernetes,
     /// Pairs of faults in a three-node installation
     FaultPairs,
     /// Mixed faults under traffic
@@ -66,7 +71,18 @@ impl Job {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// Returns the one job that runs `test`.
+    /// Returns whether this job runs `test`.
+    fn runs(self, test: &Test) -> bool {
+        if self != Job::OldestKubernetes {
+            return Job::of(test) == self;
+        }
+
+        // This job repeats tests of other jobs.
+        let is_lifecycle = test.tier() == Tier::Cluster && test.name.starts_with("serial::install::");
+        is_lifecycle || test.matches(&["quick_start::with_prebuilt_images"])
+    }
+
+    /// Returns the job that `test` belongs to.
     fn of(test: &Test) -> Job {
         match test.binary.as_str() {
             "e2e/sim" => Job::Sim,
@@ -74,6 +90,7 @@ impl Job {
             "e2e/cluster" if test.name.starts_with("failover::") => Job::Failover,
             "e2e/cluster" if test.is_in_module("upgrade") => Job::Upgrade,
             "e2e/cluster" if test.is_in_module("release_artifacts") => Job::Release,
+            "e2e/cluster" if test.is_in_module("dockerfile") => Job::Dockerfile,
             "e2e/cluster" if test.is_in_module("serial") => Job::Serial,
             "e2e/cluster" if test.is_in_module("fault_pairs") => Job::FaultPairs,
             "e2e/cluster" if test.matches(&["soak::memory"]) => Job::Memory,
@@ -128,6 +145,19 @@ impl Job {
                 tools::HELM.find()?;
                 tests(self, &options.filter, &[("SCALWS_COSIGN", &cosign), ("SCALWS_CRANE", &crane)])
             }
+            Job::Dockerfile => {
+                let crane = tools::CRANE.find()?.display().to_string();
+                let base = base_image::root_file_system()?.display().to_string();
+                // The build in the container uses the crates of this machine.
+                command::succeed(cargo(["fetch", "--locked"]))?;
+                tests(self, &options.filter, &[("SCALWS_CRANE", &crane), ("SCALWS_BASE_IMAGE_ROOT", &base)])
+            }
+            Job::OldestKubernetes => {
+                let api_server = tools::OLDEST_KUBERNETES.find()?;
+                ensure!(api_server.is_absolute(), "install micromamba, which fetches the pinned version of Kubernetes");
+                let directory = api_server.with_file_name("").display().to_string();
+                tests(self, &options.filter, &[("KUBERNETES_BIN", &directory)])
+            }
             _ => tests(self, &options.filter, &[]),
         }
     }
@@ -163,12 +193,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 fn tests(job: Job, filter: &[String], env: &[(&str, &str)]) -> Result<()> {
     let mut build = cargo(["build", "--workspace", "--bins", job.test_targets()]);
-    if !matches!(job, Job::Upgrade | Job::Release) {
+    if !matches!(job, Job::Upgrade | Job::Release | Job::Dockerfile | Job::OldestKubernetes) {
         // At full size, run time outweighs build time.
         build.arg("--config=profile.dev.opt-level=1");
     }
     let mut tests = discovery::list(build)?;
-    tests.retain(|test| Job::of(test) == job && test.matches(filter));
+    tests.retain(|test| job.runs(test) && test.matches(filter));
     if tests.iter().any(|test| test.binary == "e2e/cluster") {
         cluster::build_for_tests()?;
     }

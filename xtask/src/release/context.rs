@@ -1,10 +1,11 @@
-//! Stages the build context of the Containerfile: the programs in `bin`, and what all images share in `base`.
+//! Stages the files that the Dockerfile copies: the programs in `bin`, and what all images share in `base`.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use clap::Args;
 
 use super::crates::{self, Crates};
 use super::files;
@@ -23,6 +24,29 @@ pub(super) struct Contents {
     pub(super) packages: Vec<Package>,
     /// The version of the Rust standard library.
     pub(super) rust: String,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:
+  cargo xtask image-context --profile dev /tmp/context
+
+The stage `builder` of the Dockerfile runs this. Needs Debian or Ubuntu, with binutils and ca-certificates.
+
+Exit codes: 0 done, 1 failed or a prerequisite is missing, 2 invalid arguments.")]
+pub(crate) struct Options {
+    /// A new or empty directory
+    output: PathBuf,
+    /// The Cargo profile
+    #[arg(long, default_value = "release")]
+    profile: binaries::Profile,
+}
+
+/// `cargo xtask image-context`: builds the programs and stages them.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let output = files::require_empty(&options.output)?;
+    let built = binaries::build(options.profile)?;
+    stage(&built, &output)?;
+    Ok(())
 }
 
 /// Replaces `context` with one for the programs in the directory `built`.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::command::{self, program_at_root};
 
@@ -14,6 +14,13 @@ pub(super) fn recreate(directory: PathBuf) -> Result<PathBuf> {
     }
     fs::create_dir_all(&directory).with_context(|| format!("failed to create {}", directory.display()))?;
     Ok(directory)
+}
+
+/// Creates `directory` if it is missing, and returns its absolute path. Fails if it has any entry.
+pub(super) fn require_empty(directory: &Path) -> Result<PathBuf> {
+    fs::create_dir_all(directory).with_context(|| format!("failed to create {}", directory.display()))?;
+    ensure!(list(directory)?.is_empty(), "{} is not empty; choose a new directory", directory.display());
+    Ok(directory.canonicalize()?)
 }
 
 /// Returns the entries of a directory, sorted.

@@ -1,4 +1,4 @@
-//! Builds the Containerfile with buildah, which needs no daemon, registry or network, and exports OCI archives.
+//! Builds the Dockerfile with buildah, which needs no daemon, registry or network, and exports OCI archives.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::version::VERSION;
 pub(crate) struct Image {
     /// The last part of its repository name.
     pub(crate) name: &'static str,
-    /// Its stage in the Containerfile.
+    /// Its stage in the Dockerfile.
     target: &'static str,
     /// The crates whose binaries it holds.
     pub(super) crates: &'static [&'static str],
@@ -76,7 +76,7 @@ pub(crate) struct Builder {
     pub(crate) directory: PathBuf,
     pub(super) contents: Contents,
     pub(super) commit: Commit,
-    /// The hash of the context and the Containerfile.
+    /// The hash of the context and the Dockerfile.
     inputs: blake3::Hash,
     _lock: File,
 }
@@ -92,7 +92,7 @@ impl Builder {
         let staged = directory.join("context");
         let contents = context::stage(binaries, &staged)?;
         let mut hasher = blake3::Hasher::new();
-        hasher.update(&fs::read(repository::root().join("Containerfile"))?);
+        hasher.update(&fs::read(repository::root().join("Dockerfile"))?);
         context::hash(&staged, "".as_ref(), &mut hasher)?;
         let commit = Commit::head().unwrap_or_default();
         Ok(Builder { directory, contents, commit, inputs: hasher.finalize(), _lock: lock })
@@ -143,7 +143,9 @@ impl Builder {
         buildah.arg("--root").arg(storage.join("root")).arg("--runroot").arg(storage.join("run"));
         buildah.args(["build", "--isolation=chroot", "--pull-never", "--layers=false", "--format=oci", "--quiet"]);
         buildah.args(["--identity-label=false", "--disable-compression=false"]).args(arguments);
-        buildah.arg("--file").arg(repository::root().join("Containerfile"));
+        buildah.arg("--file").arg(repository::root().join("Dockerfile"));
+        // The staged context takes the place of the stage that compiles, whose output is `/context`.
+        buildah.arg(format!("--build-context=builder={}", self.directory.display()));
         // A relative path, because buildah derives a lower-case image name from it.
         buildah.args([&format!("--tag=oci:{}", image.target), "context"]);
         buildah.current_dir(&self.directory).env("TMPDIR", storage);

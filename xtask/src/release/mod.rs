@@ -1,7 +1,8 @@
 //! `cargo xtask release`: writes the images, charts, manifests, CLI, SBOM and checksums of one version.
 
+pub(crate) mod base_image;
 mod charts;
-mod context;
+pub(crate) mod context;
 mod crates;
 mod files;
 pub(crate) mod images;
@@ -36,7 +37,7 @@ const COMPLETIONS: [(&str, &str); 3] = [("bash", "scalwsctl.bash"), ("zsh", "_sc
 
 Writes three OCI archives, both charts, crds.yaml, install.yaml, a scalwsctl archive with shell completions, a
 CycloneDX SBOM, the release notes and SHA256SUMS, for this machine's architecture. `cargo xtask publish` then pushes and
-signs them. Needs Debian 12, Ubuntu 22.04 or later, with buildah, binutils, ca-certificates, and Helm or micromamba.
+signs them. Needs Debian 12, Ubuntu 24.04 or later, with buildah, binutils, ca-certificates, and Helm or micromamba.
 
 Exit codes: 0 done, 1 failed or a prerequisite is missing, 2 invalid arguments.")]
 pub(crate) struct Options {
@@ -128,10 +129,10 @@ fn parse_registry(text: &str) -> Result<String, &'static str> {
 
 /// Returns the absolute path of an empty output directory. Only `target/DEFAULT` is ever deleted.
 fn empty_output(chosen: Option<&Path>, default: &str) -> Result<PathBuf> {
-    let Some(chosen) = chosen else { return files::recreate(repository::target().join(default)) };
-    fs::create_dir_all(chosen).with_context(|| format!("failed to create {}", chosen.display()))?;
-    ensure!(files::list(chosen)?.is_empty(), "--output {} is not empty; choose a new directory", chosen.display());
-    Ok(chosen.canonicalize()?)
+    match chosen {
+        Some(chosen) => files::require_empty(chosen),
+        None => files::recreate(repository::target().join(default)),
+    }
 }
 
 fn refuse_test_hooks(binary: &Path) -> Result<()> {

@@ -14,7 +14,7 @@ use crate::{cases, cluster};
 
 #[derive(Args, Default)]
 #[command(after_help = "Examples:
-  cargo xtask test                      needs only Rust and a C compiler
+  cargo xtask test                      needs only Rust, a C compiler and curl
   cargo xtask test translate/ retry     the tests of one crate, and those with `retry` in their name
   cargo xtask test --cluster failover   needs root and the tools listed in CONTRIBUTING.md
 

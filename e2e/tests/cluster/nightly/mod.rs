@@ -10,5 +10,6 @@ mod missed_events;
 mod oauth2_proxy;
 mod oidc_provider;
 mod outage;
+mod quick_start;
 mod release_artifacts;
 mod soak;
