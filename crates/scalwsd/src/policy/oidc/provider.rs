@@ -179,7 +179,8 @@ impl Provider {
 
     /// Exchanges a code for an ID token (RFC 6749 section 4.1.3), and returns the claims of that if it is valid.
     ///
-    /// The provider's response counts for `charge`, which is attributed to the provider's pool and its namespace.
+    /// The provider's response counts for `charge`, and so for the client. It does not count for the policy's
+    /// namespace: with a required policy, a client of any tenant could then use up the platform's share.
     pub(super) async fn exchange_code(
         &self,
         code: &str,
@@ -191,11 +192,6 @@ impl Provider {
         struct TokenResponse {
             id_token: Option<String>,
             error: Option<String>,
-        }
-
-        // A callback has no route, so its charge has no backend yet.
-        if let Some(pool) = &self.metadata.endpoint.pool {
-            charge.set_backend(pool.id);
         }
 
         let back_channel = self.back_channel(self.metadata().await?).map_err(failed)?;
