@@ -39,7 +39,7 @@ pub(crate) fn negotiate(settings: &Compression, request: &Parts) -> Option<Conte
     if weight_of("identity", headers).is_none_or(|identity| identity <= best_weight) { best } else { None }
 }
 
-/// Returns the weight of a coding, or `None` if `Accept-Encoding` does not list it. An invalid weight is 0.
+/// Returns the weight of a coding, or `None` if `Accept-Encoding` does not list it. A weight that is not a number is 0.
 fn weight_of(name: &str, headers: &HeaderMap) -> Option<f32> {
     let mut codings = elements(headers, ACCEPT_ENCODING).map(|one| one.split_once(';').unwrap_or((one, "")));
     let (_, parameter) = codings.find(|(coding, _)| coding.trim_end().eq_ignore_ascii_case(name))?;

@@ -338,7 +338,7 @@ impl<H: SessionHandler> Driver<H> {
             (role_events, push, message)
         });
 
-        // The handler must be called with no fleet locked.
+        // Events and pushes must be reported with no fleet locked.
         let events = self.state.session.take_events();
         self.report(role_events);
         self.report(events);
