@@ -14,6 +14,8 @@ WORKDIR /src
 COPY . .
 # A release uses `dist`, which takes several times as long to compile.
 ARG PROFILE=release
+# Fewer jobs need less memory.
+ARG CARGO_BUILD_JOBS=default
 RUN cargo xtask image-context --profile "$PROFILE" /context && rm -rf target
 
 FROM scratch AS base

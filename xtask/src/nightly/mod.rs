@@ -150,7 +150,10 @@ impl Job {
                 let base = base_image::root_file_system()?.display().to_string();
                 // The build in the container uses the crates of this machine.
                 command::succeed(cargo(["fetch", "--locked"]))?;
-                tests(self, &options.filter, &[("SCALWS_CRANE", &crane), ("SCALWS_BASE_IMAGE_ROOT", &base)])
+                // The other tests use Helm 3.
+                let helm = tools::HELM.find()?.display().to_string();
+                let env = [("SCALWS_CRANE", &*crane), ("SCALWS_BASE_IMAGE_ROOT", &base), ("SCALWS_HELM", &helm)];
+                tests(self, &options.filter, &env)
             }
             Job::OldestKubernetes => {
                 let api_server = tools::OLDEST_KUBERNETES.find()?;

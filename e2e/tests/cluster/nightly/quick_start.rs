@@ -34,7 +34,11 @@ fn script(headings: &[&str]) -> Result<String> {
 /// Runs `script` in the root of the repository, with an empty home directory. Returns all that it printed.
 fn run(script: &str, kubeconfig: &Path) -> Result<String> {
     let home = tempfile::tempdir()?;
-    let mut path = vec![built("current/bin").context("no cluster binaries")?];
+    let mut path = Vec::new();
+    if let Some(helm) = std::env::var_os("SCALWS_HELM") {
+        path.push(Path::new(&helm).with_file_name(""));
+    }
+    path.push(built("current/bin").context("no cluster binaries")?);
     path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
 
     // A file, because after a failure, `kubectl port-forward` would keep a pipe open.
@@ -64,10 +68,10 @@ fn install_and_use(plane: ControlPlane, prelude: &str) -> Result<()> {
     Ok(())
 }
 
-/// Recognizes the warnings of kubectl and Helm, and the API server's, which Helm 3 logs as `W0102 ... warnings.go:70]`.
+/// Recognizes the warnings of kubectl, and those that Helm logs for itself or for the API server.
 fn is_warning(line: &str) -> bool {
     let line = line.to_lowercase();
-    line.starts_with("warning:") || line.contains("warnings.go")
+    ["warning:", "warnings.go", "level=warn"].iter().any(|marker| line.contains(marker))
 }
 
 #[test]
@@ -96,9 +100,10 @@ mod dockerfile {
 
     /// Defines `docker` as buildah with its storage in `$storage`, and makes the base image from `$root`.
     ///
-    /// The build has no network. It gets the crates from `$crates`, the registry directory of Cargo on this machine.
+    /// The mounts of buildah end with it. The build has no network. It gets the crates from `$crates`, the
+    /// registry directory of Cargo on this machine.
     const DOCKER: &str = r#"
-buildah() { command buildah --root "$storage/root" --runroot "$storage/run" "$@"; }
+buildah() { unshare --mount buildah --root "$storage/root" --runroot "$storage/run" "$@"; }
 docker() {
     local verb=$1
     shift
