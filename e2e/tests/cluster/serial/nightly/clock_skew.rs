@@ -119,9 +119,11 @@ async fn certificates_rejected_by_clock_skew_are_logged_and_recover() -> Result<
     let mut number = 0;
     edit(&fixture, &mut number).await?;
 
-    // The controller logs that the agents' certificates have expired, and the agents enroll again.
-    fixture.traffic.set_phase("all clocks 30 hours ahead, and another controller");
+    // The agents' certificates last a day. They have now expired for the controller, which logs that, but not for the
+    // agents, which would otherwise enroll again without presenting them.
+    fixture.traffic.set_phase("another controller is 30 hours ahead, and the agents 12 hours");
     clocks.set(&PROGRAMS, 30 * HOUR)?;
+    clocks.set(&["scalws-agent"], 12 * HOUR)?;
     fixture.up.restart("scalws-controller", "")?;
     edit(&fixture, &mut number).await?;
     let text = fixture.up.logs();
