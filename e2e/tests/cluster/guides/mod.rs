@@ -151,8 +151,9 @@ mod nightly {
             let blocks = markdown::blocks(&guide).into_iter();
             for (_, manifest) in blocks.filter(|(language, text)| *language == "yaml" && text.contains("apiVersion:")) {
                 for mut object in serde_saphyr::from_multiple::<Value>(&manifest)? {
-                    // Flux is not installed.
-                    if object["apiVersion"].as_str().is_some_and(|version| version.contains("fluxcd.io")) {
+                    // Flux and Envoy Gateway are not installed.
+                    let version = object["apiVersion"].as_str().unwrap_or_default();
+                    if version.contains("fluxcd.io") || version.contains("envoyproxy.io") {
                         continue;
                     }
                     object["metadata"]["namespace"] = "default".into();

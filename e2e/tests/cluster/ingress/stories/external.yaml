@@ -42,6 +42,14 @@
       | auth got /check | auth got @method: GET | auth got @bytes: 0 | auth got cookie: s=1 | auth got x-real-ip: 192.0.2.1
       | auth got x-original-method: PUT | auth got x-original-url: http://h.test/x?y=1 | auth got x-auth-request-redirect: /x?y=1
 
+- story: A cached response is reused only for its key, and only if its status has a duration.
+  ingresses: {a: {auth-url: "http://<auth>/", auth-cache-key: $http_x_key, auth-cache-duration: 200 5m}}
+  requests: |
+    / | X-Key: one => a
+    / | X-Key: one | tell-auth: 401 => a
+    / | X-Key: two | tell-auth: 401 => 401
+    / | X-Key: two => a
+
 - story: ConfigMap changes take effect.
   of: [bug 80 https://github.com/kubernetes/ingress-nginx/issues/14103, hazard 7, seed 3]
   ingresses: {a: {auth-url: "http://<auth>/", auth-proxy-set-headers: shop/more}}
