@@ -89,7 +89,7 @@ fn with_prebuilt_images_the_guide_leads_to_a_response() -> Result<()> {
 
     plane.images(&["dev"])?;
     let _runtime = plane.enter()?;
-    install_and_use(plane, "registry=localhost")
+    install_and_use(plane, "")
 }
 
 mod dockerfile {
