@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -149,8 +150,8 @@ func newCall(attributes *authv3.AttributeContext) *call {
 	}
 }
 
-// queue ranks a call by its bytes plus those that its client and its host have in the queue. The lowest rank starts
-// first, and a full queue rejects the highest.
+// queue ranks a call by the bytes that its client has in the queue, then by those of its host, and then by its own. The
+// lowest rank starts first, and a full queue rejects the highest.
 //
 // The time of an inspection grows with the size, can reach seconds, and cannot be cancelled. Each size class therefore
 // has its own workers, so that small calls do not wait for large ones that have already started.
@@ -210,9 +211,10 @@ func (q *queue) finish(c *call) {
 	close(next.started)
 }
 
+// compare looks at the host only for equal clients. Otherwise the backlog of a busy host would put all its clients behind
+// one attacker on a quiet host.
 func (q *queue) compare(a, b *call) int {
-	rank := func(c *call) int { return c.bytes + q.bytesOf[c.client] + q.bytesOf[c.host] }
-	return rank(a) - rank(b)
+	return cmp.Or(q.bytesOf[a.client]-q.bytesOf[b.client], q.bytesOf[a.host]-q.bytesOf[b.host], a.bytes-b.bytes)
 }
 
 // stopWaiting reports whether the call was waiting.

@@ -243,6 +243,30 @@ async fn flood(port: u16, attack: Vec<Form>, honest: Form) -> Result<()> {
     Ok(())
 }
 
+/// One client keeps a few expensive forms in the queue for a quiet host, while many clients wait for another host.
+async fn one_client_does_not_starve_a_busy_host(port: u16) -> Result<()> {
+    let expensive = Form { host: "other.test", ..Form::expensive(2, 12) };
+    let attack = try_join_all((0..8).map(|_| post_until_failure(port, expensive.clone())));
+    let honest = async {
+        // By the end of this request, the attack occupies the workers.
+        Form::honest(3, 2).post(port).await?;
+        try_join_all((10..110).map(|client| Form::honest(client, 2).post(port))).await
+    };
+
+    let statuses = tokio::select! {
+        statuses = honest => statuses?,
+        Err(error) = attack => return Err(error),
+    };
+    ensure!(statuses.iter().all(StatusCode::is_success), "the clients of the busy host got {statuses:?}");
+    Ok(())
+}
+
+async fn post_until_failure(port: u16, form: Form) -> Result<()> {
+    loop {
+        form.clone().post(port).await?;
+    }
+}
+
 async fn floods_delay_only_the_attacker(port: u16) -> Result<()> {
     let burst = try_join_all((0..500).map(|_| Form::honest(2, 0).post(port))).await?;
     ensure!(burst.iter().all(StatusCode::is_success), "an honest burst from one address got {burst:?}");
@@ -342,6 +366,7 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     let repeated = b"GET / HTTP/1.1\r\nHost: localhost\r\nX-A: a\r\nX-A: () { :;}; a\r\n\r\n";
     assert_eq!(status_line(port, repeated).await?.as_deref(), Some("HTTP/1.1 403"));
     replay(port, cases, &received).await?;
+    one_client_does_not_starve_a_busy_host(port).await?;
     floods_delay_only_the_attacker(port).await?;
     many_addresses_do_not_exhaust_the_memory(port, firewall.0.id()).await?;
 
