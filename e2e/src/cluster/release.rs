@@ -60,10 +60,18 @@ impl Release {
         .with_context(|| self.logs())
     }
 
-    /// The addresses of the proxies, with their nodes.
+    /// Waits until no proxy is terminating, and returns the addresses of the others, with their nodes.
+    ///
+    /// A rollout is complete before its old pods are gone, and their addresses are about to become unreachable.
     pub fn proxies(&self) -> Result<Vec<(SocketAddr, String)>> {
-        let columns = "--output=jsonpath={range .items[*]}{.status.podIP}:80 {.spec.nodeName}{\"\\n\"}{end}";
         let selector = "--selector=app.kubernetes.io/component=proxy";
+        let deleted = "--output=jsonpath={.items[*].metadata.deletionTimestamp}";
+        until(Duration::from_secs(180), "no proxy is terminating", || {
+            Ok(self.kubectl(&["get", "pods", selector, deleted])?.trim().is_empty())
+        })
+        .with_context(|| self.logs())?;
+
+        let columns = "--output=jsonpath={range .items[*]}{.status.podIP}:80 {.spec.nodeName}{\"\\n\"}{end}";
         let text = self.kubectl(&["get", "pods", selector, "--field-selector=status.phase=Running", columns])?;
         text.lines()
             .map(|line| {
