@@ -19,7 +19,7 @@ use crate::MAX_FILE_BYTES;
 use crate::documents::{documents, values};
 use crate::index::{Content, Index};
 use crate::path::FilePath;
-use crate::rules::{Entry, Unreadable, check_size, entry, is_inside};
+use crate::rules::{Entry, Unreadable, check_size, entry, is_hidden, is_inside};
 
 /// Reads every manifest below `root` once.
 ///
@@ -38,10 +38,15 @@ pub type FileBytes = Result<Zeroizing<Vec<u8>>, Unreadable>;
 
 /// Returns the files below `root` that [`read`] would parse, and the directories that cannot be listed.
 ///
+/// `also_read` gets the path, joined to `root`, of every other file or symlink that is not hidden. Those that it accepts
+/// are read under the same rules.
+///
 /// # Errors
 /// Fails if `root` cannot be listed.
-pub fn read_files(root: &Path) -> io::Result<Vec<(FilePath, FileBytes)>> {
-    let Walk { files, unreadable, .. } = walk_root(root)?;
+pub fn read_files(root: &Path, also_read: impl Fn(&Path) -> bool) -> io::Result<Vec<(FilePath, FileBytes)>> {
+    let Walk { mut files, other_files, unreadable, .. } = walk_root(root)?;
+    files.extend(other_files.into_iter().filter(|path| also_read(&root.join(&**path))));
+
     let mut out: Vec<_> = unreadable.into_iter().map(|(path, error)| (path.as_path().into(), Err(error))).collect();
     for path in files {
         match read_file(root, &path) {
@@ -59,7 +64,7 @@ pub fn read_files(root: &Path) -> io::Result<Vec<(FilePath, FileBytes)>> {
 /// Fails if `root` cannot be listed.
 pub fn read_values(root: &Path) -> io::Result<Vec<(FilePath, Result<Value, String>)>> {
     let mut out = Vec::new();
-    for (path, bytes) in read_files(root)? {
+    for (path, bytes) in read_files(root, |_| false)? {
         match bytes {
             Ok(bytes) => {
                 out.extend(values(&bytes).into_iter().map(|value| (path.clone(), value.map_err(|e| e.to_string()))));
@@ -154,6 +159,8 @@ fn unix_nanos(time: SystemTime) -> i64 {
 pub(crate) struct Walk {
     /// Manifest files, by path relative to the root, sorted.
     pub(crate) files: Vec<FilePath>,
+    /// Other files and symlinks that are not hidden, by path relative to the root.
+    pub(crate) other_files: Vec<FilePath>,
     /// Directories, starting with the root.
     pub(crate) directories: Vec<PathBuf>,
     /// Directories that could not be listed.
@@ -199,7 +206,8 @@ pub(crate) fn walk(root: &Path, start: &Path, mut on_directory: impl FnMut(&Path
             match entry(&name, kind.is_dir()) {
                 Entry::Directory => waiting.push(path),
                 Entry::File => walk.files.push(path.as_path().into()),
-                Entry::Other => {}
+                Entry::Other if is_hidden(&name) => {}
+                Entry::Other => walk.other_files.push(path.as_path().into()),
             }
         }
     }

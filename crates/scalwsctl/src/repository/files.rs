@@ -1,7 +1,7 @@
 //! Reads the files that the paths on the command line name.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -35,11 +35,18 @@ fn read_path(path: &Path, roots: &[PathBuf]) -> io::Result<Vec<(PathBuf, FileByt
         return Ok(vec![(normalize(path), Ok(read_stream(File::open(path)?)?.into()))]);
     }
 
+    // A symlink to a directory is not followed, so it could hide an Ingress.
+    let is_unread_link = |entry: &Path| entry.is_symlink() && entry.is_dir() && !is_included(entry, roots);
     let mut files = Vec::new();
-    for (file, bytes) in manifests::read_files(path)? {
-        files.push((normalize(&path.join(&*file)), bytes));
+    for (file, mut bytes) in manifests::read_files(path, |entry| may_become_a_manifest(entry) || is_unread_link(entry))?
+    {
+        let file = path.join(&*file);
+        if is_unread_link(&file) {
+            let why = "it is a symlink, which is not followed; add its target to the input";
+            bytes = Err(Unreadable::Directory(why.to_owned()));
+        }
+        files.push((normalize(&file), bytes));
     }
-    files.extend(skipped_entries(path, roots));
     Ok(files)
 }
 
@@ -52,36 +59,14 @@ fn read_stream(stream: impl Read) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns what [`manifests::read_files`] skips below `directory` without an error, but may hide an Ingress: templates
-/// of YAML files, and symlinks to a directory that none of the canonical `roots` includes.
-fn skipped_entries(directory: &Path, roots: &[PathBuf]) -> Vec<(PathBuf, FileBytes)> {
-    let mut skipped = Vec::new();
-    // `read_files` has reported a directory that cannot be listed.
-    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let path = entry.path();
-        if !manifests::is_scanned(directory, &path) {
-            continue;
-        }
-
-        if path.is_file() && is_yaml_template(&path) {
-            let bytes = File::open(&path).and_then(read_stream);
-            skipped
-                .push((normalize(&path), bytes.map(Into::into).map_err(|error| Unreadable::File(error.to_string()))));
-        } else if path.is_dir() && !path.is_symlink() {
-            skipped.extend(skipped_entries(&path, roots));
-        } else if path.is_dir() && !is_included(&path, roots) {
-            let why = "it is a symlink, which is not followed; add its target to the input";
-            skipped.push((normalize(&path), Err(Unreadable::Directory(why.to_owned()))));
-        }
-    }
-    skipped
-}
-
-/// Returns whether a file has a name like `ingress.yaml.j2`.
-fn is_yaml_template(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let Some((stem, extension)) = name.rsplit_once('.') else { return false };
-    TEMPLATE_EXTENSIONS.contains(&extension) && (stem.ends_with(".yaml") || stem.ends_with(".yml"))
+/// Returns whether a file has a name like `ingress.yaml.j2` or `ingress.YAML`, which the controller would not read.
+fn may_become_a_manifest(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    let rendered = match name.rsplit_once('.') {
+        Some((stem, extension)) if TEMPLATE_EXTENSIONS.contains(&extension) => stem,
+        _ => &name,
+    };
+    rendered.ends_with(".yaml") || rendered.ends_with(".yml")
 }
 
 /// Returns whether reading the canonical `roots` includes the target of `link`.

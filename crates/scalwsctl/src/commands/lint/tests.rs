@@ -541,3 +541,23 @@ fn a_template_of_an_ingress_fails_strict_mode_but_a_backup_is_not_read() {
         assert_eq!(run(&strict), expected, "{name}");
     }
 }
+
+#[test]
+fn the_name_of_a_file_does_not_change_how_it_is_read() {
+    let outside = tempfile::NamedTempFile::new().unwrap();
+    for name in ["b.yaml", "b.YAML", "b.yaml.j2"] {
+        let input = tempfile::tempdir().unwrap();
+        let file = input.path().join(name);
+        let lint = || run(&LintArguments { manifests: vec![input.path().to_owned()], ..arguments() });
+
+        std::fs::write(&file, "kind: [").unwrap();
+        assert_eq!(lint(), FAILED, "{name} is unparsable");
+
+        std::fs::write(&file, "#".repeat(manifests::MAX_FILE_BYTES + 1)).unwrap();
+        assert_eq!(lint(), FAILED, "{name} is too large");
+
+        std::fs::remove_file(&file).unwrap();
+        std::os::unix::fs::symlink(outside.path(), &file).unwrap();
+        assert_eq!(lint(), FAILED, "{name} links to a file outside of the input");
+    }
+}
