@@ -43,6 +43,9 @@ pub(crate) fn require_tools() -> Result<()> {
     let packages = [("binutils", has("strip")), ("buildah", has("buildah")), ("ca-certificates", roots)];
     let missing: Vec<_> = packages.iter().filter(|(_, is_installed)| !is_installed).map(|(name, _)| *name).collect();
     ensure!(missing.is_empty(), "tools to build images are missing; run `apt-get install {}`", missing.join(" "));
+
+    let has_build_contexts = command::works("buildah", &["build", "--build-context=a=.", "--help"]);
+    ensure!(has_build_contexts, "this buildah lacks `--build-context`; install version 1.27 or later");
     Ok(())
 }
 
