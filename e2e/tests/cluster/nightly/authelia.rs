@@ -1,7 +1,6 @@
 //! The real Authelia protects one host for each way to configure external authentication.
 
-use std::fs::{self, File};
-use std::net::TcpStream;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -9,15 +8,15 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use e2e::http_client::{Connection, Reply};
-use e2e::machine::network::Network;
-use e2e::process::{ChildGuard, Options, TIMEOUT, tail};
+use e2e::process::{ChildGuard, Options};
 use e2e::shop::{Shop, ingress_tls, tls_secret};
 use http::Request;
 use http::header::{ACCEPT, HOST, LOCATION, SET_COOKIE};
 use http_body_util::Full;
 use serde_json::{Value, json};
-use testkit::until;
 use tokio::runtime::Runtime;
+
+use super::external_service;
 
 const AUTHELIA: &str = "192.0.2.2:9091";
 const PORTAL: &str = "auth.corp.test";
@@ -209,25 +208,17 @@ fn authelia_admits_only_whom_its_rules_allow() -> Result<()> {
         testkit::not_run(WHAT, "missing: authelia; put version 4.39 on the PATH");
         return Ok(());
     }
-    let Some(network) = Network::new(true) else {
-        testkit::not_run(WHAT, "failed to create a network namespace; it needs root and iproute2");
-        return Ok(());
-    };
-    // Authentication URLs must not have a loopback address.
-    network.ip(&["route", "add", "local", "192.0.2.0/24", "dev", "lo"])?;
-    network.enter()?;
+    let Some(_network) = external_service::enter_network(WHAT)? else { return Ok(()) };
     Runtime::new()?.block_on(log_in_and_attack())
 }
 
 fn start_authelia(directory: &Path) -> Result<ChildGuard> {
     fs::write(directory.join("configuration.yaml"), CONFIGURATION)?;
     fs::write(directory.join("users.yaml"), USERS.replace("HASH", HASH))?;
-    let log = directory.join("log");
-    let (mut command, output) = (Command::new("authelia"), File::create(&log)?);
-    command.current_dir(directory).arg("--config=configuration.yaml").stdout(output.try_clone()?).stderr(output);
-    let authelia = ChildGuard::spawn(&mut command)?;
-    until(TIMEOUT, "Authelia listens", || Ok(TcpStream::connect(AUTHELIA).is_ok())).with_context(|| tail(&log, 40))?;
-    Ok(authelia)
+
+    let mut command = Command::new("authelia");
+    command.current_dir(directory).arg("--config=configuration.yaml");
+    external_service::start(&mut command, AUTHELIA, &directory.join("log"))
 }
 
 async fn log_in_and_attack() -> Result<()> {

@@ -1,4 +1,4 @@
-//! Runs a third-party service for the proxy to call.
+//! Runs a third-party service, such as a login provider or a registry.
 
 use std::fs::File;
 use std::net::TcpStream;

@@ -1,17 +1,14 @@
 //! The commands of the quick start lead from a clone to a response, and print no warning.
 
 use std::fs::{self, File};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::release::Release;
 use e2e::cluster::{ControlPlane, Settings, built};
-use e2e::process::ChildGuard;
-use testkit::until;
 
+use super::external_service;
 use crate::guides::markdown::{commands, section};
 
 const GUIDE: &str = include_str!("../../../../docs/guides/quick-start.md");
@@ -132,11 +129,10 @@ buildah commit --rm "$base" localhost/rust
 
         let _runtime = plane.enter()?;
         let mut serve = Command::new(crane);
-        serve.args(["registry", "serve", "--address", REGISTRY]).stderr(Stdio::null());
-        let _registry = ChildGuard::spawn(&mut serve)?;
-        until(Duration::from_secs(60), "the registry listens", || Ok(TcpStream::connect(REGISTRY).is_ok()))?;
-
+        serve.args(["registry", "serve", "--address", REGISTRY]);
         let storage = tempfile::tempdir()?;
+        let _registry = external_service::start(&mut serve, REGISTRY, &storage.path().join("registry.log"))?;
+
         let cargo_home = std::env::var("CARGO_HOME").context("run this test through Cargo, which sets CARGO_HOME")?;
         let variables = format!("storage='{}' root='{root}' crates='{cargo_home}/registry'", storage.path().display());
         let build = script(&["Build the images", "Or push them to a registry"])?.replace("REGISTRY", REGISTRY);

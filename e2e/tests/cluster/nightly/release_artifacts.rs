@@ -2,7 +2,6 @@
 //! install it from there and serve a host.
 
 use std::fs;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -10,10 +9,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use e2e::cluster::release::Release;
 use e2e::cluster::{ControlPlane, Settings, built, xtask};
-use e2e::process::{ChildGuard, program};
+use e2e::process::program;
 use serde_json::{Value, json};
 use testkit::until;
 
+use super::external_service;
 use crate::guides::markdown::{commands, section};
 
 const GUIDE: &str = include_str!("../../../../docs/guides/install.md");
@@ -170,8 +170,8 @@ fn the_install_guide_leads_from_a_signed_release_to_an_https_host() -> Result<()
 
     let _runtime = plane.enter()?;
     let mut serve = in_directory(crane.as_ref());
-    let _registry = ChildGuard::spawn(serve.args(["registry", "serve", "--address", ADDRESS]).stderr(Stdio::null()))?;
-    until(TIMEOUT, "the registry listens", || Ok(TcpStream::connect(ADDRESS).is_ok()))?;
+    serve.args(["registry", "serve", "--address", ADDRESS]);
+    let _registry = external_service::start(&mut serve, ADDRESS, &directory.path().join("registry.log"))?;
     run(in_directory(cosign.as_ref()).arg("generate-key-pair"))?;
     run(in_directory(&xtask()?).args(["publish", "--key=cosign.key", "--output=published", "built"]))?;
     let published = directory.path().join("published");
