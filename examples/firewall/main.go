@@ -19,6 +19,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	coreruleset "github.com/corazawaf/coraza-coreruleset/v4"
 	"github.com/corazawaf/coraza/v3"
@@ -63,6 +64,7 @@ func (f firewall) Check(ctx context.Context, check *authv3.CheckRequest) (*authv
 		return nil, ctx.Err()
 	}
 
+	defer f.queue.chargeTime(call, time.Now())
 	tx := f.waf.NewTransactionWithID(attributes.GetRequest().GetHttp().GetId())
 	defer tx.Close()
 	defer tx.ProcessLogging()
@@ -150,8 +152,7 @@ func newCall(attributes *authv3.AttributeContext) *call {
 	}
 }
 
-// queue ranks a call by the bytes that its client has in the queue, then by those of its host, and then by its own. The
-// lowest rank starts first, and a full queue rejects the highest.
+// queue shares the workers and the memory among clients, and then among hosts.
 //
 // The time of an inspection grows with the size, can reach seconds, and cannot be cancelled. Each size class therefore
 // has its own workers, so that small calls do not wait for large ones that have already started.
@@ -161,8 +162,10 @@ type queue struct {
 	mutex   sync.Mutex
 	waiting []*call
 	running map[int]int    // calls by class
+	callsOf map[string]int // by client, waiting or running
 	bytesOf map[string]int // by client and by host, waiting or running
 	bytes   int
+	timeOf  map[string]time.Duration // of recent inspections, by host
 }
 
 // add queues a call. The caller must call finish, even if the call never starts.
@@ -170,7 +173,7 @@ func (q *queue) add(c *call) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 
-	q.charge(c, c.bytes)
+	q.charge(c, 1)
 	if q.running[c.class] < q.workers {
 		q.running[c.class]++
 		close(c.started)
@@ -179,9 +182,9 @@ func (q *queue) add(c *call) {
 	}
 
 	for q.bytes > queueBytesMax && len(q.waiting) > 0 {
-		last := slices.MaxFunc(q.waiting, q.compare)
+		last := slices.MaxFunc(q.waiting, q.compareMemory)
 		q.stopWaiting(last)
-		q.charge(last, -last.bytes)
+		q.charge(last, -1)
 		close(last.rejected)
 	}
 }
@@ -196,7 +199,7 @@ func (q *queue) finish(c *call) {
 		return
 	default:
 	}
-	q.charge(c, -c.bytes)
+	q.charge(c, -1)
 	if q.stopWaiting(c) {
 		return
 	}
@@ -206,14 +209,21 @@ func (q *queue) finish(c *call) {
 		q.running[c.class]--
 		return
 	}
-	next := slices.MinFunc(sameClass, q.compare)
+	next := slices.MinFunc(sameClass, q.compareWork)
 	q.stopWaiting(next)
 	close(next.started)
 }
 
-// compare looks at the host only for equal clients. Otherwise the backlog of a busy host would put all its clients behind
-// one attacker on a quiet host.
-func (q *queue) compare(a, b *call) int {
+// compareWork orders the calls for a free worker. The client comes first, so that it gains nothing by using many hosts.
+//
+// Hosts are compared by time, not by backlog. Otherwise an attacker who shares an address with the clients of a busy host
+// could starve them with a few calls for a quiet one.
+func (q *queue) compareWork(a, b *call) int {
+	return cmp.Or(q.callsOf[a.client]-q.callsOf[b.client], cmp.Compare(q.timeOf[a.host], q.timeOf[b.host]), a.bytes-b.bytes)
+}
+
+// compareMemory orders the calls of a full queue, which rejects the last.
+func (q *queue) compareMemory(a, b *call) int {
 	return cmp.Or(q.bytesOf[a.client]-q.bytesOf[b.client], q.bytesOf[a.host]-q.bytesOf[b.host], a.bytes-b.bytes)
 }
 
@@ -226,13 +236,41 @@ func (q *queue) stopWaiting(c *call) bool {
 	return at >= 0
 }
 
-func (q *queue) charge(c *call, bytes int) {
-	q.bytes += bytes
-	for _, key := range []string{c.client, c.host} {
-		q.bytesOf[key] += bytes
-		if q.bytesOf[key] == 0 {
-			delete(q.bytesOf, key)
+// charge counts a call if sign is 1, and stops counting it if sign is -1.
+func (q *queue) charge(c *call, sign int) {
+	q.bytes += sign * c.bytes
+	addTo(q.callsOf, c.client, sign)
+	addTo(q.bytesOf, c.client, sign*c.bytes)
+	addTo(q.bytesOf, c.host, sign*c.bytes)
+}
+
+// addTo changes a count, and deletes it at zero.
+func addTo(counts map[string]int, key string, amount int) {
+	counts[key] += amount
+	if counts[key] == 0 {
+		delete(counts, key)
+	}
+}
+
+// chargeTime counts an inspection that ends now.
+func (q *queue) chargeTime(c *call, start time.Time) {
+	q.mutex.Lock()
+	defer q.mutex.Unlock()
+
+	q.timeOf[c.host] += time.Since(start)
+}
+
+// decayTimes halves the time of each host every second, so that only recent inspections count. It never returns.
+func (q *queue) decayTimes() {
+	for range time.Tick(time.Second) {
+		q.mutex.Lock()
+		for host := range q.timeOf {
+			q.timeOf[host] /= 2
+			if q.timeOf[host] < time.Millisecond {
+				delete(q.timeOf, host)
+			}
 		}
+		q.mutex.Unlock()
 	}
 }
 
@@ -282,7 +320,14 @@ func main() {
 		log.Fatalf("failed to listen: %v", err)
 	}
 	server := grpc.NewServer(grpc.InTapHandle(limitReceiving()))
-	calls := &queue{workers: *workers, running: map[int]int{}, bytesOf: map[string]int{}}
+	calls := &queue{
+		workers: *workers,
+		running: map[int]int{},
+		callsOf: map[string]int{},
+		bytesOf: map[string]int{},
+		timeOf:  map[string]time.Duration{},
+	}
+	go calls.decayTimes()
 	authv3.RegisterAuthorizationServer(server, firewall{waf, calls})
 	terminated, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	context.AfterFunc(terminated, server.GracefulStop)

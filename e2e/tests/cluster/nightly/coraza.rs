@@ -243,14 +243,14 @@ async fn flood(port: u16, attack: Vec<Form>, honest: Form) -> Result<()> {
     Ok(())
 }
 
-/// One client keeps a few expensive forms in the queue for a quiet host, while many clients wait for another host.
-async fn one_client_does_not_starve_a_busy_host(port: u16) -> Result<()> {
-    let expensive = Form { host: "other.test", ..Form::expensive(2, 12) };
-    let attack = try_join_all((0..8).map(|_| post_until_failure(port, expensive.clone())));
+/// Each of `attackers` keeps an expensive form in the queue for a quiet host, while `clients` wait for another host.
+async fn a_busy_host_is_not_starved(port: u16, attackers: &[u8], clients: &[u8]) -> Result<()> {
+    let expensive = |client: u8| Form { host: "other.test", ..Form::expensive(client, 12) };
+    let attack = try_join_all(attackers.iter().map(|client| post_until_failure(port, expensive(*client))));
     let honest = async {
         // By the end of this request, the attack occupies the workers.
         Form::honest(3, 2).post(port).await?;
-        try_join_all((10..110).map(|client| Form::honest(client, 2).post(port))).await
+        try_join_all(clients.iter().map(|client| Form::honest(*client, 2).post(port))).await
     };
 
     let statuses = tokio::select! {
@@ -366,7 +366,10 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     let repeated = b"GET / HTTP/1.1\r\nHost: localhost\r\nX-A: a\r\nX-A: () { :;}; a\r\n\r\n";
     assert_eq!(status_line(port, repeated).await?.as_deref(), Some("HTTP/1.1 403"));
     replay(port, cases, &received).await?;
-    one_client_does_not_starve_a_busy_host(port).await?;
+    let many = Vec::from_iter(10..110);
+    a_busy_host_is_not_starved(port, &[2; 8], &many).await.context("an attacker with one address")?;
+    a_busy_host_is_not_starved(port, &[2; 8], &[2; 100]).await.context("an attacker with the clients' address")?;
+    a_busy_host_is_not_starved(port, &Vec::from_iter(200..208), &many).await.context("an attacker with 8 addresses")?;
     floods_delay_only_the_attacker(port).await?;
     many_addresses_do_not_exhaust_the_memory(port, firewall.0.id()).await?;
 
