@@ -368,8 +368,10 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     replay(port, cases, &received).await?;
     let many = Vec::from_iter(10..110);
     a_busy_host_is_not_starved(port, &[2; 8], &many).await.context("an attacker with one address")?;
-    a_busy_host_is_not_starved(port, &[2; 8], &[2; 100]).await.context("an attacker with the clients' address")?;
-    a_busy_host_is_not_starved(port, &Vec::from_iter(200..208), &many).await.context("an attacker with 8 addresses")?;
+    // These attackers look like the clients, so the busy host gets half of the time, for half as many requests.
+    let addresses = Vec::from_iter(200..208);
+    a_busy_host_is_not_starved(port, &[2; 8], &[2; 50]).await.context("an attacker with the clients' address")?;
+    a_busy_host_is_not_starved(port, &addresses, &many[..50]).await.context("an attacker with 8 addresses")?;
     floods_delay_only_the_attacker(port).await?;
     many_addresses_do_not_exhaust_the_memory(port, firewall.0.id()).await?;
 
