@@ -37,9 +37,10 @@ fn read_path(path: &Path, roots: &[PathBuf]) -> io::Result<Vec<(PathBuf, FileByt
 
     // A symlink to a directory is not followed, so it could hide an Ingress.
     let is_unread_link = |entry: &Path| entry.is_symlink() && entry.is_dir() && !is_included(entry, roots);
+    let found = manifests::read_files(path, |entry| may_become_a_manifest(entry) || is_unread_link(entry))?;
+
     let mut files = Vec::new();
-    for (file, mut bytes) in manifests::read_files(path, |entry| may_become_a_manifest(entry) || is_unread_link(entry))?
-    {
+    for (file, mut bytes) in found {
         let file = path.join(&*file);
         if is_unread_link(&file) {
             let why = "it is a symlink, which is not followed; add its target to the input";
