@@ -8,8 +8,9 @@ use anyhow::{Context, Result};
 use crate::command::{self, cargo, program_at_root};
 use crate::repository;
 
-/// The commit to upgrade from while there is no earlier release.
-const BEFORE_FIRST_RELEASE: &str = "79b5ee597beca674826750c3c1729f686cc43a73";
+/// The commit to upgrade from while there is no earlier release. It is the first whose proxy has the flags and probes that
+/// the chart uses, which an upgrade in two steps needs.
+const BEFORE_FIRST_RELEASE: &str = "ba60ff221d4506edec6d4811dd29a6d1e9695d6e";
 
 /// Unpacks and builds `revision`, by default the last release before `HEAD`. Returns the root of its tree, whose debug
 /// binaries are in `target/debug`.
