@@ -43,6 +43,14 @@ const (
 	callBytes = 32 << 10
 )
 
+// These limit the concurrent inspections in each size class. An inspection can take seconds and cannot be cancelled, so
+// a small call must not wait for large ones, and no client or namespace may take every place.
+const (
+	clientInspectionsMax    = 1
+	namespaceInspectionsMax = 2
+	inspectionsMax          = 3
+)
+
 type firewall struct {
 	waf   coraza.WAF
 	queue *queue
@@ -129,9 +137,11 @@ func inspect(tx types.Transaction, attributes *authv3.AttributeContext) (*types.
 
 // call is a request in the queue.
 type call struct {
-	// client is an IPv4 address or an IPv6 /64. It contains a slash, so it never equals a host.
-	client, host string
-	bytes        int
+	// client is an IPv4 address or an IPv6 /64. It contains a slash, so it never equals a namespace.
+	client string
+	// namespace is that of the route. The host would not do, because a client can invent hosts below a wildcard.
+	namespace string
+	bytes     int
 	// The sizes in one class differ by less than a factor of 16.
 	class             int
 	started, rejected chan struct{}
@@ -140,32 +150,26 @@ type call struct {
 func newCall(attributes *authv3.AttributeContext) *call {
 	ip, _ := netip.ParseAddr(attributes.GetSource().GetAddress().GetSocketAddress().GetAddress())
 	client, _ := ip.Prefix(min(ip.BitLen(), 64))
-	host, _, _ := strings.Cut(attributes.GetRequest().GetHttp().GetHost(), ":")
 	size := proto.Size(attributes)
 	return &call{
-		client:   client.String(),
-		host:     host,
-		bytes:    size + callBytes,
-		class:    bits.Len(uint(size)) / 4,
-		started:  make(chan struct{}),
-		rejected: make(chan struct{}),
+		client:    client.String(),
+		namespace: attributes.GetContextExtensions()["namespace"],
+		bytes:     size + callBytes,
+		class:     bits.Len(uint(size)) / 4,
+		started:   make(chan struct{}),
+		rejected:  make(chan struct{}),
 	}
 }
 
-// queue shares the workers and the memory among clients, and then among hosts.
-//
-// The time of an inspection grows with the size, can reach seconds, and cannot be cancelled. Each size class therefore
-// has its own workers, so that small calls do not wait for large ones that have already started.
+// queue shares the CPU time and the memory among clients and namespaces. Each call counts for both, so an attacker gains
+// little by using many namespaces from one address, or many addresses against one namespace.
 type queue struct {
-	workers int
-
 	mutex   sync.Mutex
 	waiting []*call
-	running map[int]int    // calls by class
-	callsOf map[string]int // by client, waiting or running
-	bytesOf map[string]int // by client and by host, waiting or running
-	bytes   int
-	timeOf  map[string]time.Duration // of recent inspections, by host
+	running []*call
+	bytes   int                      // waiting or running
+	bytesOf map[string]int           // the same by client and by namespace
+	timeOf  map[string]time.Duration // of recent inspections, by client and by namespace
 }
 
 // add queues a call. The caller must call finish, even if the call never starts.
@@ -173,23 +177,19 @@ func (q *queue) add(c *call) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 
-	q.charge(c, 1)
-	if q.running[c.class] < q.workers {
-		q.running[c.class]++
-		close(c.started)
-	} else {
-		q.waiting = append(q.waiting, c)
-	}
+	q.waiting = append(q.waiting, c)
+	q.chargeBytes(c, c.bytes)
+	q.startWaiting()
 
 	for q.bytes > queueBytesMax && len(q.waiting) > 0 {
 		last := slices.MaxFunc(q.waiting, q.compareMemory)
-		q.stopWaiting(last)
-		q.charge(last, -1)
+		q.waiting = without(q.waiting, last)
+		q.chargeBytes(last, -last.bytes)
 		close(last.rejected)
 	}
 }
 
-// finish removes a call, and passes its worker to the next one of its class.
+// finish removes a call, and starts those that waited for it.
 func (q *queue) finish(c *call) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
@@ -199,56 +199,70 @@ func (q *queue) finish(c *call) {
 		return
 	default:
 	}
-	q.charge(c, -1)
-	if q.stopWaiting(c) {
-		return
-	}
-
-	sameClass := slices.DeleteFunc(slices.Clone(q.waiting), func(other *call) bool { return other.class != c.class })
-	if len(sameClass) == 0 {
-		q.running[c.class]--
-		return
-	}
-	next := slices.MinFunc(sameClass, q.compareWork)
-	q.stopWaiting(next)
-	close(next.started)
+	q.waiting = without(q.waiting, c)
+	q.running = without(q.running, c)
+	q.chargeBytes(c, -c.bytes)
+	q.startWaiting()
 }
 
-// compareWork orders the calls for a free worker. The client comes first, so that it gains nothing by using many hosts.
+// startWaiting starts as many calls as the limits allow.
+func (q *queue) startWaiting() {
+	for {
+		ready := slices.DeleteFunc(slices.Clone(q.waiting), q.mustWait)
+		if len(ready) == 0 {
+			return
+		}
+		next := slices.MinFunc(ready, q.compareTime)
+		q.waiting = without(q.waiting, next)
+		q.running = append(q.running, next)
+		close(next.started)
+	}
+}
+
+// mustWait reports whether starting the call would exceed a limit on the inspections of its size class.
+func (q *queue) mustWait(c *call) bool {
+	var total, ofClient, ofNamespace int
+	for _, other := range q.running {
+		if other.class != c.class {
+			continue
+		}
+		total++
+		if other.client == c.client {
+			ofClient++
+		}
+		if other.namespace == c.namespace {
+			ofNamespace++
+		}
+	}
+	return total >= inspectionsMax || ofClient >= clientInspectionsMax || ofNamespace >= namespaceInspectionsMax
+}
+
+// compareTime orders the calls that may start.
 //
-// Hosts are compared by time, not by backlog. Otherwise an attacker who shares an address with the clients of a busy host
-// could starve them with a few calls for a quiet one.
-func (q *queue) compareWork(a, b *call) int {
-	return cmp.Or(q.callsOf[a.client]-q.callsOf[b.client], cmp.Compare(q.timeOf[a.host], q.timeOf[b.host]), a.bytes-b.bytes)
+// It compares the time used, not the backlog. Otherwise a few expensive calls could starve a busy client or namespace.
+func (q *queue) compareTime(a, b *call) int {
+	used := func(c *call) time.Duration { return q.timeOf[c.client] + q.timeOf[c.namespace] }
+	return cmp.Or(cmp.Compare(used(a), used(b)), cmp.Compare(a.bytes, b.bytes))
 }
 
 // compareMemory orders the calls of a full queue, which rejects the last.
 func (q *queue) compareMemory(a, b *call) int {
-	return cmp.Or(q.bytesOf[a.client]-q.bytesOf[b.client], q.bytesOf[a.host]-q.bytesOf[b.host], a.bytes-b.bytes)
+	used := func(c *call) int { return q.bytesOf[c.client] + q.bytesOf[c.namespace] }
+	return cmp.Or(cmp.Compare(used(a), used(b)), cmp.Compare(a.bytes, b.bytes))
 }
 
-// stopWaiting reports whether the call was waiting.
-func (q *queue) stopWaiting(c *call) bool {
-	at := slices.Index(q.waiting, c)
-	if at >= 0 {
-		q.waiting = slices.Delete(q.waiting, at, at+1)
-	}
-	return at >= 0
+func without(calls []*call, c *call) []*call {
+	return slices.DeleteFunc(calls, func(other *call) bool { return other == c })
 }
 
-// charge counts a call if sign is 1, and stops counting it if sign is -1.
-func (q *queue) charge(c *call, sign int) {
-	q.bytes += sign * c.bytes
-	addTo(q.callsOf, c.client, sign)
-	addTo(q.bytesOf, c.client, sign*c.bytes)
-	addTo(q.bytesOf, c.host, sign*c.bytes)
-}
-
-// addTo changes a count, and deletes it at zero.
-func addTo(counts map[string]int, key string, amount int) {
-	counts[key] += amount
-	if counts[key] == 0 {
-		delete(counts, key)
+// chargeBytes counts memory for a call. A negative amount releases it.
+func (q *queue) chargeBytes(c *call, bytes int) {
+	q.bytes += bytes
+	for _, key := range []string{c.client, c.namespace} {
+		q.bytesOf[key] += bytes
+		if q.bytesOf[key] == 0 {
+			delete(q.bytesOf, key)
+		}
 	}
 }
 
@@ -257,17 +271,19 @@ func (q *queue) chargeTime(c *call, start time.Time) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 
-	q.timeOf[c.host] += time.Since(start)
+	elapsed := time.Since(start)
+	q.timeOf[c.client] += elapsed
+	q.timeOf[c.namespace] += elapsed
 }
 
-// decayTimes halves the time of each host every second, so that only recent inspections count. It never returns.
+// decayTimes halves all times every second, so that only recent inspections count. It never returns.
 func (q *queue) decayTimes() {
 	for range time.Tick(time.Second) {
 		q.mutex.Lock()
-		for host := range q.timeOf {
-			q.timeOf[host] /= 2
-			if q.timeOf[host] < time.Millisecond {
-				delete(q.timeOf, host)
+		for key := range q.timeOf {
+			q.timeOf[key] /= 2
+			if q.timeOf[key] < time.Millisecond {
+				delete(q.timeOf, key)
 			}
 		}
 		q.mutex.Unlock()
@@ -299,7 +315,6 @@ func limitReceiving() tap.ServerInHandle {
 func main() {
 	address := flag.String("listen", ":9001", "the address to listen on")
 	path := flag.String("rules", "rules.conf", "the file with the SecLang directives")
-	workers := flag.Int("workers", 2, "the number of concurrent inspections for each size class")
 	flag.Parse()
 
 	rules, err := os.ReadFile(*path)
@@ -320,13 +335,7 @@ func main() {
 		log.Fatalf("failed to listen: %v", err)
 	}
 	server := grpc.NewServer(grpc.InTapHandle(limitReceiving()))
-	calls := &queue{
-		workers: *workers,
-		running: map[int]int{},
-		callsOf: map[string]int{},
-		bytesOf: map[string]int{},
-		timeOf:  map[string]time.Duration{},
-	}
+	calls := &queue{bytesOf: map[string]int{}, timeOf: map[string]time.Duration{}}
 	go calls.decayTimes()
 	authv3.RegisterAuthorizationServer(server, firewall{waf, calls})
 	terminated, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)

@@ -5,9 +5,10 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf, Bytes};
@@ -16,7 +17,9 @@ use e2e::http_client::Connection;
 use e2e::process::{Options, TIMEOUT, tail};
 use e2e::shop::{Shop, ingress};
 use e2e::swarm::usage;
+use futures_util::StreamExt;
 use futures_util::future::try_join_all;
+use futures_util::stream::FuturesUnordered;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -81,7 +84,12 @@ fn manifests() -> String {
              ports: [{{name: {port_name}, port: {port}}}]\nendpoints: [{{addresses: [{ip}]}}]\n"
         )
     };
-    let service = "apiVersion: v1\nkind: Service\nmetadata: {name: app, namespace: shop}\nspec: {ports: [{name: http, port: 80}]}\n";
+    let service = |namespace: &str| {
+        format!(
+            "apiVersion: v1\nkind: Service\nmetadata: {{name: app, namespace: {namespace}}}\n\
+             spec: {{ports: [{{name: http, port: 80}}]}}\n"
+        )
+    };
     let settings = json!({"tenancy": {"requiredPolicies": [{"policy": "firewall/firewall", "domain": "*"}]}});
     let fleet = format!(
         "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {{name: default, namespace: scalws}}\n\
@@ -94,11 +102,13 @@ fn manifests() -> String {
     [
         MANIFESTS.to_owned(),
         slice("firewall", "firewall", "grpc", FIREWALL),
-        service.to_owned(),
+        service("shop"),
         slice("shop", "app", "http", BACKEND),
+        service("other"),
+        slice("other", "app", "http", BACKEND),
         fleet,
         annotated("app", "localhost", "proxy-body-size: '0'"),
-        ingress("shop", "other", "other.test", "app", 80),
+        ingress("other", "other", "'*.other.test'", "app", 80),
         annotated("grpc", "grpc.test", "backend-protocol: GRPC"),
     ]
     .join("---\n")
@@ -199,7 +209,8 @@ async fn streaming_call(port: u16) -> Result<StatusCode> {
 struct Form {
     /// The last byte of the source address, which is in 127.0.0.0/24.
     client: u8,
-    host: &'static str,
+    host: String,
+    content_type: &'static str,
     body: Bytes,
 }
 
@@ -207,7 +218,8 @@ impl Form {
     /// Returns a form for `localhost` with one field, in which `words` repeats for about `kib` KiB.
     fn new(client: u8, words: &str, kib: usize) -> Form {
         let body = format!("q={}", words.repeat((kib << 10) / words.len()));
-        Form { client, host: "localhost", body: body.into() }
+        let content_type = "application/x-www-form-urlencoded";
+        Form { client, host: "localhost".to_owned(), content_type, body: body.into() }
     }
 
     fn honest(client: u8, kib: usize) -> Form {
@@ -219,9 +231,20 @@ impl Form {
         Form::new(client, "select+a+", kib)
     }
 
+    /// Returns JSON that takes seconds to inspect, because Coraza repeats the long key for each element.
+    fn slowest(client: u8) -> Form {
+        let body = format!(r#"{{"{}":[1,1,1,1,1,1]}}"#, "select a ".repeat(14_000));
+        Form { content_type: "application/json", body: body.into(), ..Form::honest(client, 0) }
+    }
+
+    /// Addresses the form to the namespace `other`, under a host that was never used before.
+    fn for_other_namespace(self) -> Form {
+        static HOSTS: AtomicU32 = AtomicU32::new(0);
+        Form { host: format!("{}.other.test", HOSTS.fetch_add(1, Ordering::Relaxed)), ..self }
+    }
+
     async fn post(self, port: u16) -> Result<StatusCode> {
-        let request =
-            Request::post("/").header(HOST, self.host).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let request = Request::post("/").header(HOST, self.host).header(CONTENT_TYPE, self.content_type);
         let source = [127, 0, 0, self.client].into();
         let mut connection = Connection::open_from(source, ([127, 0, 0, 1], port).into()).await?;
         Ok(connection.request(request.body(self.body.into())?).await?.status)
@@ -243,10 +266,9 @@ async fn flood(port: u16, attack: Vec<Form>, honest: Form) -> Result<()> {
     Ok(())
 }
 
-/// Each of `attackers` keeps an expensive form in the queue for a quiet host, while `clients` wait for another host.
-async fn a_busy_host_is_not_starved(port: u16, attackers: &[u8], clients: &[u8]) -> Result<()> {
-    let expensive = |client: u8| Form { host: "other.test", ..Form::expensive(client, 12) };
-    let attack = try_join_all(attackers.iter().map(|client| post_until_failure(port, expensive(*client))));
+/// Each of `attackers` keeps an expensive form in the queue for a quiet namespace, while `clients` wait for another.
+async fn a_busy_namespace_is_not_starved(port: u16, attackers: &[u8], clients: &[u8]) -> Result<()> {
+    let attack = try_join_all(attackers.iter().map(|client| attack_other_namespace(port, *client)));
     let honest = async {
         // By the end of this request, the attack occupies the workers.
         Form::honest(3, 2).post(port).await?;
@@ -257,13 +279,31 @@ async fn a_busy_host_is_not_starved(port: u16, attackers: &[u8], clients: &[u8])
         statuses = honest => statuses?,
         Err(error) = attack => return Err(error),
     };
-    ensure!(statuses.iter().all(StatusCode::is_success), "the clients of the busy host got {statuses:?}");
+    ensure!(statuses.iter().all(StatusCode::is_success), "the clients of the busy namespace got {statuses:?}");
     Ok(())
 }
 
-async fn post_until_failure(port: u16, form: Form) -> Result<()> {
+/// Returns only if a request fails.
+async fn attack_other_namespace(port: u16, client: u8) -> Result<()> {
     loop {
-        form.clone().post(port).await?;
+        Form::expensive(client, 12).for_other_namespace().post(port).await?;
+    }
+}
+
+/// `honest`, which is in the same size class as the attack, passes several times before any attacker gets a response.
+async fn long_inspections_do_not_block(port: u16, attackers: &[u8], honest: Form) -> Result<()> {
+    let mut attack: FuturesUnordered<_> = attackers.iter().map(|client| Form::slowest(*client).post(port)).collect();
+    let honest = async {
+        for _ in 0..3 {
+            let status = honest.clone().post(port).await?;
+            ensure!(status == StatusCode::OK, "the honest client got {status}");
+        }
+        Ok(())
+    };
+    tokio::select! {
+        biased;
+        status = attack.next() => bail!("the honest client waited until an attacker got {status:?}"),
+        result = honest => result,
     }
 }
 
@@ -275,8 +315,8 @@ async fn floods_delay_only_the_attacker(port: u16) -> Result<()> {
     flood(port, large.clone(), Form::honest(3, 127)).await.context("a larger form from another address")?;
     flood(port, large, Form::honest(2, 24)).await.context("a smaller form from the same address")?;
 
-    let other_host = Form { host: "other.test", ..Form::honest(2, 12) };
-    flood(port, vec![Form::expensive(2, 7); 800], other_host).await.context("a larger form for another host")?;
+    let many_hosts = (0..800).map(|_| Form::expensive(2, 7).for_other_namespace()).collect();
+    flood(port, many_hosts, Form::honest(2, 12)).await.context("a larger form for another namespace")?;
 
     let distributed = (10..110).map(|client| Form::expensive(client, 124)).collect();
     flood(port, distributed, Form::honest(2, 8)).await.context("an attacker with many addresses")
@@ -294,11 +334,13 @@ fn nested(tags: &[u32], value: &[u8]) -> Bytes {
 
 /// Calls the firewall on a new connection, as a proxy does, and returns whether it responded within five seconds.
 ///
-/// `request` is a `CheckRequest` without a source. A concatenation of messages decodes as one.
+/// `request` is a `CheckRequest` without a source or namespace. A concatenation of messages decodes as one.
 async fn check(client: u16, request: Bytes) -> Result<bool> {
     let source = nested(&[1, 1, 1, 1, 2], format!("10.0.{}.{}", client / 256, client % 256).as_bytes());
-    let length = u32::try_from(source.len() + request.len())?.to_be_bytes();
-    let body = Full::new(Bytes::from([&[0], &length[..], &source].concat()).chain(request));
+    let entry = [nested(&[1], b"namespace"), nested(&[2], format!("flood-{}", client % 2).as_bytes())].concat();
+    let caller = [source, nested(&[1, 10], &entry)].concat();
+    let length = u32::try_from(caller.len() + request.len())?.to_be_bytes();
+    let body = Full::new(Bytes::from([&[0], &length[..], &caller].concat()).chain(request));
     let call = Request::post("http://firewall/envoy.service.auth.v3.Authorization/Check");
     let call = call.header(CONTENT_TYPE, "application/grpc").body(body)?;
 
@@ -323,8 +365,13 @@ async fn many_addresses_do_not_exhaust_the_memory(port: u16, pid: u32) -> Result
         (12, &form.body),
     ];
     let request = Bytes::from(fields.map(|(tag, value)| nested(&[1, 4, 2, tag], value)).concat());
-    let responded = try_join_all((0..4_000).map(|client| check(client, request.clone()))).await?;
-    ensure!(responded.contains(&false), "no call had to wait");
+    let attack = tokio::spawn(try_join_all((0..4_000).map(|client| check(client, request.clone()))));
+    while !attack.is_finished() {
+        // These wait for each other in the full queue.
+        let statuses = try_join_all((0..4).map(|_| Form::honest(3, 2).post(port))).await?;
+        ensure!(statuses.iter().all(StatusCode::is_success), "another namespace got {statuses:?}");
+    }
+    ensure!(attack.await??.contains(&false), "no call had to wait");
 
     let peak_mib = usage::memory(pid)?.peak >> 10;
     eprintln!("the firewall used at most {peak_mib} MiB");
@@ -362,18 +409,23 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     assert_eq!(upload(port, "<script>alert(1)</script>").await?, StatusCode::FORBIDDEN);
     assert_eq!(streaming_call(port).await?, StatusCode::OK, "{}", tail(&log, 10));
     let padded = "a&".repeat(1000) + "q=%3Cscript%3Ealert(1)%3C/script%3E";
-    assert_eq!(Form { client: 1, host: "localhost", body: padded.into() }.post(port).await?, StatusCode::BAD_REQUEST);
+    assert_eq!(Form { body: padded.into(), ..Form::honest(1, 0) }.post(port).await?, StatusCode::BAD_REQUEST);
     let repeated = b"GET / HTTP/1.1\r\nHost: localhost\r\nX-A: a\r\nX-A: () { :;}; a\r\n\r\n";
     assert_eq!(status_line(port, repeated).await?.as_deref(), Some("HTTP/1.1 403"));
     replay(port, cases, &received).await?;
     let many = Vec::from_iter(10..110);
-    a_busy_host_is_not_starved(port, &[2; 8], &many).await.context("an attacker with one address")?;
-    // These attackers look like the clients, so the busy host gets half of the time, for half as many requests.
+    a_busy_namespace_is_not_starved(port, &[2; 8], &many).await.context("an attacker with one address")?;
+    // These attackers look like the clients, so the busy namespace gets half of the time, for half as many requests.
     let addresses = Vec::from_iter(200..208);
-    a_busy_host_is_not_starved(port, &[2; 8], &[2; 50]).await.context("an attacker with the clients' address")?;
-    a_busy_host_is_not_starved(port, &addresses, &many[..50]).await.context("an attacker with 8 addresses")?;
+    a_busy_namespace_is_not_starved(port, &[2; 8], &[2; 50]).await.context("an attacker with the clients' address")?;
+    a_busy_namespace_is_not_starved(port, &addresses, &many[..50]).await.context("an attacker with 8 addresses")?;
+    a_busy_namespace_is_not_starved(port, &[2; 4], &[4; 50]).await.context("clients with one address")?;
     floods_delay_only_the_attacker(port).await?;
     many_addresses_do_not_exhaust_the_memory(port, firewall.0.id()).await?;
+    // These come last, because the attacks' inspections continue afterwards.
+    let honest = Form::honest(3, 17);
+    long_inspections_do_not_block(port, &[5; 3], honest.clone()).await.context("another client")?;
+    long_inspections_do_not_block(port, &[6, 7, 8], honest.for_other_namespace()).await.context("another namespace")?;
 
     drop(firewall);
     assert_eq!(upload(port, "holiday").await?, StatusCode::INTERNAL_SERVER_ERROR, "the route must fail closed");

@@ -13,11 +13,13 @@ use crate::protocol::headers::RequestSource;
 
 pub(super) const CHECK_PATH: &str = "/envoy.service.auth.v3.Authorization/Check";
 
-/// The attributes `source`, `destination` and `request.http`.
+/// The attributes `source`, `destination`, `request.http` and `context_extensions`.
 pub(super) struct CheckRequest<'a> {
     pub(super) info: &'a RequestInfo<'a>,
     pub(super) source: &'a RequestSource<'a>,
     pub(super) host: &'a str,
+    /// The namespace of the route. A client cannot invent one, as it can a host below a wildcard.
+    pub(super) namespace: &'a str,
     pub(super) id: &'a [u8],
     /// Empty unless the body is forwarded.
     pub(super) body: &'a [u8],
@@ -27,7 +29,7 @@ pub(super) struct CheckRequest<'a> {
 
 impl CheckRequest<'_> {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let CheckRequest { info, source, host, id, body, size } = *self;
+        let CheckRequest { info, source, host, namespace, id, body, size } = *self;
         let scheme = if info.https { "https" } else { "http" };
 
         let pseudo = [(":authority", host), (":method", info.method), (":path", info.target), (":scheme", scheme)];
@@ -68,6 +70,7 @@ impl CheckRequest<'_> {
             source: Some(wire::Peer { principal, ..peer(source.client_socket()) }),
             destination: Some(source.local.map(peer).unwrap_or_default()),
             request: Some(wire::Request { http: Some(http) }),
+            context_extensions: [("namespace".to_owned(), namespace.to_owned())].into(),
         };
         wire::CheckRequest { attributes: Some(attributes) }.encode_to_vec()
     }
@@ -171,7 +174,8 @@ mod tests {
         let (head, ()) = http::Request::new(()).into_parts();
         let budget = MatchBudget::default();
         let info = source.request_info(&head, "/", None, &budget);
-        let request = CheckRequest { info: &info, source, host: "a.example", id: b"", body: b"", size: None };
+        let request =
+            CheckRequest { info: &info, source, host: "a.example", namespace: "a", id: b"", body: b"", size: None };
         wire::CheckRequest::decode(&request.encode()[..]).unwrap().attributes.unwrap()
     }
 

@@ -20,6 +20,8 @@ pub(super) struct AttributeContext {
     pub(super) destination: Option<Peer>,
     #[prost(message, optional, tag = "4")]
     pub(super) request: Option<Request>,
+    #[prost(btree_map = "string, string", tag = "10")]
+    pub(super) context_extensions: BTreeMap<String, String>,
 }
 
 #[derive(Message)]

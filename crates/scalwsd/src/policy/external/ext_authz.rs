@@ -44,8 +44,9 @@ impl External {
         let Service::Pool(Some(pool)) = &self.service else { return Err(failed("the service's pool is not live")) };
         // The service may compare paths literally, so it must admit each one that a backend could serve.
         let paths = router::paths_to_authorize(input.info.path).ok_or(EarlyResponse::TooManyInterpretations)?;
+        let namespace = &FragmentName::from_name(input.fragment).map_err(failed)?.source.namespace;
         let length = body.length();
-        let BodyStart { data: body, is_complete } = read_body(settings, pool, input, body).await?;
+        let BodyStart { data: body, is_complete } = read_body(settings, pool, namespace, input, body).await?;
         let size = if is_complete { Some(body.len() as u64) } else { length };
 
         let reserved = [&auth_output.reserved[..], &auth_output.claim_names].concat();
@@ -78,7 +79,8 @@ impl External {
             let info = RequestInfo { target: &target, path, headers: &headers, ..input.info };
             let changes = if settings.grpc {
                 let id = auth_output.id.as_ref().map_or(&[][..], HeaderValue::as_bytes);
-                let request = CheckRequest { info: &info, source: input.source, host: &host, id, body: &body, size };
+                let request =
+                    CheckRequest { info: &info, source: input.source, host: &host, namespace, id, body: &body, size };
                 evaluate(call(pool, request.encode(), input, deadline).await?, &sanitized)?
             } else {
                 self.over_http(pool, &PolicyInput { info, ..*input }, &host, body.clone(), deadline).await?
@@ -147,6 +149,7 @@ impl External {
 async fn read_body(
     settings: &ExtAuthz,
     pool: &Pool,
+    namespace: &str,
     input: &PolicyInput<'_>,
     body: &mut UnreadBody,
 ) -> Result<BodyStart, Denial> {
@@ -158,8 +161,7 @@ async fn read_body(
     }
 
     // Many namespaces may use one service, so each buffers within its own quota.
-    let route = FragmentName::from_name(input.fragment).map_err(failed)?.source;
-    let account = Account { buffers: Arc::clone(&pool.account.buffers), namespace: route.namespace.into() };
+    let account = Account { buffers: Arc::clone(&pool.account.buffers), namespace: namespace.into() };
     let oversize = if settings.partial_body { Oversize::Truncate } else { Oversize::Reject };
     body.peek(&account, settings.body_bytes as usize, oversize).await.map_err(|error| {
         let error = SendError::from(error);

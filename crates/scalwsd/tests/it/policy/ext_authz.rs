@@ -222,6 +222,7 @@ async fn a_grpc_service_gets_the_attributes_and_changes_the_headers() {
             field(4, "/a?q"),
             field(5, "a.example"),
             field(11, "hi"),
+            field(10, pair("namespace", "t")),
         ] {
             assert!(has(part.clone()), "{part:?} is not in {message:?}");
         }
