@@ -13,14 +13,16 @@ pub(crate) enum Entry {
     Directory,
     /// A manifest by name. It may still be a pipe or a broken symlink.
     File,
-    /// An ignored entry.
+    /// A file or directory whose name starts with a dot.
+    Hidden,
+    /// Any other file.
     Other,
 }
 
 /// Classifies an entry. `is_directory` must be false for a symlink to a directory.
 pub(crate) fn entry(name: &OsStr, is_directory: bool) -> Entry {
     match is_directory {
-        _ if is_hidden(name) => Entry::Other,
+        _ if is_hidden(name) => Entry::Hidden,
         true => Entry::Directory,
         false if is_manifest(Path::new(name)) => Entry::File,
         false => Entry::Other,
@@ -90,10 +92,10 @@ mod tests {
             ("a.json", false, Entry::File),
             ("a", true, Entry::Directory),
             ("a.yaml", true, Entry::Directory),
-            (".git", true, Entry::Other),
-            ("..data", true, Entry::Other),
-            (".a.yaml", false, Entry::Other),
-            (".yaml", false, Entry::Other),
+            (".git", true, Entry::Hidden),
+            ("..data", true, Entry::Hidden),
+            (".a.yaml", false, Entry::Hidden),
+            (".yaml", false, Entry::Hidden),
             ("yaml", false, Entry::Other),
             ("a.YAML", false, Entry::Other),
             ("a.yaml~", false, Entry::Other),

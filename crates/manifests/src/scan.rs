@@ -19,7 +19,7 @@ use crate::MAX_FILE_BYTES;
 use crate::documents::{documents, values};
 use crate::index::{Content, Index};
 use crate::path::FilePath;
-use crate::rules::{Entry, Unreadable, check_size, entry, is_hidden, is_inside};
+use crate::rules::{Entry, Unreadable, check_size, entry, is_inside};
 
 /// Reads every manifest below `root` once.
 ///
@@ -206,7 +206,7 @@ pub(crate) fn walk(root: &Path, start: &Path, mut on_directory: impl FnMut(&Path
             match entry(&name, kind.is_dir()) {
                 Entry::Directory => waiting.push(path),
                 Entry::File => walk.files.push(path.as_path().into()),
-                Entry::Other if is_hidden(&name) => {}
+                Entry::Hidden => {}
                 Entry::Other => walk.other_files.push(path.as_path().into()),
             }
         }
