@@ -59,7 +59,13 @@ fn copy_tree() -> Result<PathBuf> {
 fn build(tree: &Path) -> Result<Vec<Test>> {
     let mut build = cargo(["build", "--package", "e2e", "--test", "sim"]);
     build.current_dir(tree).env("CARGO_TARGET_DIR", tree.with_file_name("target"));
-    discovery::list(build)
+    let mut tests = discovery::list(build)?;
+
+    // The name selects the directory of the logs, which must not replace those of the real `sim`.
+    for test in &mut tests {
+        test.binary = "mutants".to_owned();
+    }
+    Ok(tests)
 }
 
 /// Returns whether a test fails by itself. A timeout does not count, because a slow machine causes that too.
