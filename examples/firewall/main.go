@@ -35,7 +35,7 @@ import (
 
 // These limits keep the process within the memory limit in firewall.yaml.
 const (
-	// receivingBytesMax limits the calls whose message has not arrived yet.
+	// receivingBytesMax limits the calls that have not reached the queue yet.
 	receivingBytesMax = 64 << 20
 	// queueBytesMax limits the calls that wait or are being inspected.
 	queueBytesMax = 64 << 20
@@ -58,12 +58,12 @@ type firewall struct {
 
 // Check admits a request unless a rule interrupts it. After an error, the proxy returns 500.
 func (f firewall) Check(ctx context.Context, check *authv3.CheckRequest) (*authv3.CheckResponse, error) {
-	ctx.Value(receivedKey{}).(func())()
-
 	attributes := check.GetAttributes()
 	call := newCall(attributes)
 	f.queue.add(call)
 	defer f.queue.finish(call)
+	ctx.Value(receivedKey{}).(func())()
+
 	select {
 	case <-call.started:
 	case <-call.rejected:
@@ -177,12 +177,22 @@ func (q *queue) add(c *call) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 
-	q.waiting = append(q.waiting, c)
 	q.chargeBytes(c, c.bytes)
-	q.startWaiting()
+	if q.mustWait(c) {
+		q.waiting = append(q.waiting, c)
+	} else {
+		q.start(c)
+	}
+	if q.bytes > queueBytesMax {
+		q.rejectHeaviest()
+	}
+}
 
-	for q.bytes > queueBytesMax && len(q.waiting) > 0 {
-		last := slices.MaxFunc(q.waiting, q.compareMemory)
+// rejectHeaviest frees an eighth of the queue. A search for each call of a flood would hold the mutex all the time.
+func (q *queue) rejectHeaviest() {
+	slices.SortStableFunc(q.waiting, q.compareMemory)
+	for q.bytes > queueBytesMax/8*7 && len(q.waiting) > 0 {
+		last := q.waiting[len(q.waiting)-1]
 		q.waiting = without(q.waiting, last)
 		q.chargeBytes(last, -last.bytes)
 		close(last.rejected)
@@ -197,12 +207,18 @@ func (q *queue) finish(c *call) {
 	select {
 	case <-c.rejected:
 		return
+	case <-c.started:
+		q.running = without(q.running, c)
+		q.startWaiting()
 	default:
+		q.waiting = without(q.waiting, c)
 	}
-	q.waiting = without(q.waiting, c)
-	q.running = without(q.running, c)
 	q.chargeBytes(c, -c.bytes)
-	q.startWaiting()
+}
+
+func (q *queue) start(c *call) {
+	q.running = append(q.running, c)
+	close(c.started)
 }
 
 // startWaiting starts as many calls as the limits allow.
@@ -214,8 +230,7 @@ func (q *queue) startWaiting() {
 		}
 		next := slices.MinFunc(ready, q.compareTime)
 		q.waiting = without(q.waiting, next)
-		q.running = append(q.running, next)
-		close(next.started)
+		q.start(next)
 	}
 }
 
@@ -290,7 +305,7 @@ func (q *queue) decayTimes() {
 	}
 }
 
-// receivedKey is the context key of the function that Check calls once it has the message.
+// receivedKey is the context key of the function that Check calls once the queue counts the message.
 type receivedKey struct{}
 
 // limitReceiving enforces receivingBytesMax, because gRPC buffers a whole message before the queue can see it.
