@@ -174,6 +174,9 @@ impl Fixture<'_> {
         let before = progress.counts();
         let (failover, lags) = self.fail_over_during_churn(&group, rate, period)?;
         let traffic = traffic.stop()?;
+        if let Some((first, last)) = traffic.failed.first().zip(traffic.failed.last()) {
+            eprintln!("the first failed request: {first:?}\nthe last: {last:?}");
+        }
         let counts = progress.counts();
         ensure!(counts.back == 0, "an agent went back to an older version");
         self.check_digests(group)?;
