@@ -116,7 +116,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let services = options.services.unwrap_or(routes / 4).max(1);
     let cases = options.agents.clone().unwrap_or(vec![Case { agents: options.size(None, 10, 1_000), cores: None }]);
     let agents = cases.iter().map(|case| case.agents).max().unwrap_or(0);
-    usage::raise_descriptors();
+
+    // In a failover, each agent connects to both survivors. This process also runs the traffic and the API relays.
+    let needed = 2 * agents as u64 + 1_000;
+    let limit = usage::raise_descriptors();
+    ensure!(limit >= needed, "{agents} agents need {needed} file descriptors; raise `ulimit -Hn`, which is {limit}");
+
     tracing::subscriber::set_global_default(AttemptCounter)?;
     let began = Instant::now();
     let report = |step: &str| println!("\n{:.0} s: {step} (load {})", began.elapsed().as_secs_f64(), usage::load());
