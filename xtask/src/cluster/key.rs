@@ -39,7 +39,10 @@ impl BuildInputs {
         // A module that has only our own programs needs no tools.go.
         paths.retain(|path| !path.ends_with("tools.go") || folder.join(path).exists());
         let ours = |program: &Program| Some(Path::new(program.module).join(program.package.strip_prefix("./")?));
-        paths.extend(programs.iter().filter_map(ours).map(|package| package.join("main.go")));
+        for package in programs.iter().filter_map(ours) {
+            let names = go_files(&folder.join(&package))?;
+            paths.extend(names.iter().map(|name| package.join(name)));
+        }
         let read = |path: PathBuf| {
             let whole = folder.join(&path);
             let bytes = std::fs::read(&whole).with_context(|| format!("reading {}", whole.display()))?;
@@ -71,18 +74,39 @@ impl BuildInputs {
     }
 }
 
+/// Returns the names of the Go files in `directory`, sorted.
+fn go_files(directory: &Path) -> Result<BTreeSet<PathBuf>> {
+    let mut names = BTreeSet::new();
+    for entry in std::fs::read_dir(directory).with_context(|| format!("reading {}", directory.display()))? {
+        let name = PathBuf::from(entry?.file_name());
+        if name.extension().is_some_and(|extension| extension == "go") {
+            names.insert(name);
+        }
+    }
+    Ok(names)
+}
+
 #[cfg(test)]
 mod tests {
     use super::{BuildInputs, DIGITS};
+    use crate::cluster::programs::{FIREWALL, FOLDER};
 
     fn real(go: &str) -> BuildInputs {
-        BuildInputs::read(&crate::repository::root().join(super::super::programs::FOLDER), go).unwrap()
+        BuildInputs::read(&crate::repository::root().join(FOLDER), go).unwrap()
     }
 
     #[test]
     fn the_same_inputs_have_the_same_key() {
         assert_eq!(real("go1.26.8").key(), real("go1.26.8").key());
         assert_eq!(real("go1.26.8").key().len(), DIGITS);
+    }
+
+    #[test]
+    fn every_source_file_of_our_own_programs_is_an_input() {
+        let inputs = BuildInputs::of(&crate::repository::root().join(FOLDER), "go1.26.8", &FIREWALL).unwrap();
+        for name in ["firewall/main.go", "firewall/queue.go"] {
+            assert!(inputs.files.iter().any(|(path, _)| path.ends_with(name)), "{name}");
+        }
     }
 
     #[test]

@@ -290,9 +290,9 @@ async fn attack_other_namespace(port: u16, client: u8) -> Result<()> {
     }
 }
 
-/// `honest`, which is in the same size class as the attack, passes several times before any attacker gets a response.
-async fn long_inspections_do_not_block(port: u16, attackers: &[u8], honest: Form) -> Result<()> {
-    let mut attack: FuturesUnordered<_> = attackers.iter().map(|client| Form::slowest(*client).post(port)).collect();
+/// `honest` passes several times before any request of `attack` gets a response.
+async fn long_inspections_do_not_block(port: u16, attack: Vec<Form>, honest: Form) -> Result<()> {
+    let mut attack: FuturesUnordered<_> = attack.into_iter().map(|form| form.post(port)).collect();
     let honest = async {
         for _ in 0..3 {
             let status = honest.clone().post(port).await?;
@@ -305,6 +305,41 @@ async fn long_inspections_do_not_block(port: u16, attackers: &[u8], honest: Form
         status = attack.next() => bail!("the honest client waited until an attacker got {status:?}"),
         result = honest => result,
     }
+}
+
+async fn long_inspections_delay_only_the_attacker(port: u16) -> Result<()> {
+    let honest = Form::honest(3, 17);
+    let one_address = vec![Form::slowest(5); 8];
+    long_inspections_do_not_block(port, one_address, honest.clone()).await.context("an attacker with one address")?;
+
+    let one_namespace = (10..18).map(Form::slowest).collect();
+    let elsewhere = honest.clone().for_other_namespace();
+    long_inspections_do_not_block(port, one_namespace, elsewhere).await.context("an attack on another namespace")?;
+
+    let both = (20..24).flat_map(|client| [Form::slowest(client), Form::slowest(client + 4).for_other_namespace()]);
+    long_inspections_do_not_block(port, both.collect(), honest).await.context("an attack on both namespaces")
+}
+
+/// Each form needs several time slices, and together they need more than the timeout.
+async fn a_burst_of_large_forms_does_not_fail_as_a_whole(port: u16) -> Result<()> {
+    let statuses = try_join_all((10..210).map(|client| Form::honest(client, 60).post(port))).await?;
+    let passed = statuses.iter().filter(|status| status.is_success()).count();
+    ensure!(passed >= 3, "only {passed} forms of the burst passed");
+    Ok(())
+}
+
+/// More inspections are paused than the firewall keeps. It aborts some before the rule set has added up their score.
+async fn aborted_inspections_admit_nothing(port: u16) -> Result<()> {
+    let body = format!(r#"{{"q":"<script>alert(1)</script>","{}":[1,1,1,1,1,1]}}"#, "select a ".repeat(3_000));
+    let attack = |client| Form { body: body.clone().into(), ..Form::slowest(client) }.post(port);
+    let statuses = try_join_all((10..60).map(attack)).await?;
+    ensure!(!statuses.iter().any(StatusCode::is_success), "an attack was admitted: {statuses:?}");
+    ensure!(statuses.contains(&StatusCode::SERVICE_UNAVAILABLE), "no inspection was aborted: {statuses:?}");
+
+    // These reuse the transactions of the aborted inspections.
+    assert_eq!(attack(2).await?, StatusCode::FORBIDDEN);
+    assert_eq!(Form::honest(2, 24).post(port).await?, StatusCode::OK);
+    Ok(())
 }
 
 async fn floods_delay_only_the_attacker(port: u16) -> Result<()> {
@@ -410,6 +445,8 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     assert_eq!(streaming_call(port).await?, StatusCode::OK, "{}", tail(&log, 10));
     let padded = "a&".repeat(1000) + "q=%3Cscript%3Ealert(1)%3C/script%3E";
     assert_eq!(Form { body: padded.into(), ..Form::honest(1, 0) }.post(port).await?, StatusCode::BAD_REQUEST);
+    let cookies = format!("GET / HTTP/1.1\r\nHost: localhost\r\nCookie: {}\r\n\r\n", "a=1;".repeat(1001));
+    assert_eq!(status_line(port, cookies.as_bytes()).await?.as_deref(), Some("HTTP/1.1 400"));
     let repeated = b"GET / HTTP/1.1\r\nHost: localhost\r\nX-A: a\r\nX-A: () { :;}; a\r\n\r\n";
     assert_eq!(status_line(port, repeated).await?.as_deref(), Some("HTTP/1.1 403"));
     replay(port, cases, &received).await?;
@@ -421,11 +458,10 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     a_busy_namespace_is_not_starved(port, &addresses, &many[..50]).await.context("an attacker with 8 addresses")?;
     a_busy_namespace_is_not_starved(port, &[2; 4], &[4; 50]).await.context("clients with one address")?;
     floods_delay_only_the_attacker(port).await?;
+    long_inspections_delay_only_the_attacker(port).await?;
+    a_burst_of_large_forms_does_not_fail_as_a_whole(port).await?;
+    aborted_inspections_admit_nothing(port).await?;
     many_addresses_do_not_exhaust_the_memory(port, firewall.0.id()).await?;
-    // These come last, because the attacks' inspections continue afterwards.
-    let honest = Form::honest(3, 17);
-    long_inspections_do_not_block(port, &[5; 3], honest.clone()).await.context("another client")?;
-    long_inspections_do_not_block(port, &[6, 7, 8], honest.for_other_namespace()).await.context("another namespace")?;
 
     drop(firewall);
     assert_eq!(upload(port, "holiday").await?, StatusCode::INTERNAL_SERVER_ERROR, "the route must fail closed");
