@@ -4,6 +4,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/corazawaf/coraza/v3/debuglog"
@@ -39,7 +40,8 @@ func (l *checkpointLogger) WithOutput(output io.Writer) debuglog.Logger {
 type abort struct{ cause error }
 
 // withCheckpoints runs work, and calls checkpoint between the steps of tx. If checkpoint returns an error, work is
-// aborted and that error is returned. The WAF of tx must have a checkpointLogger.
+// aborted and that error is returned. Any other panic also becomes an error, so that one request cannot end the process.
+// The WAF of tx must have a checkpointLogger.
 func withCheckpoints(tx types.Transaction, checkpoint func() error, work func() error) (err error) {
 	isWorking := true
 	tx.DebugLogger().(*checkpointLogger).checkpoint = func() {
@@ -58,7 +60,7 @@ func withCheckpoints(tx types.Transaction, checkpoint func() error, work func() 
 		case abort:
 			err = value.cause
 		default:
-			panic(value)
+			err = fmt.Errorf("the inspection panicked: %v", value)
 		}
 	}()
 	return work()

@@ -13,8 +13,6 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,9 +23,8 @@ import (
 	authv3 "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/genproto/googleapis/rpc/status"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/tap"
+	"google.golang.org/protobuf/proto"
 )
 
 // These limits keep the process within the memory limit in firewall.yaml.
@@ -46,10 +43,12 @@ const (
 const (
 	// timeSlice is how long an inspection keeps its worker. A crafted request can take seconds, so without pauses a few
 	// clients could occupy all workers.
-	timeSlice = 100 * time.Millisecond
-	// graceTimePerByte is about twice what an ordinary message needs. Until then, an inspection's own time does not lower
-	// its priority. Otherwise the large requests of a burst would take turns, and all time out together.
-	graceTimePerByte = 4 * time.Microsecond
+	timeSlice = 250 * time.Millisecond
+	// graceTime is more than the largest ordinary request needs. Until then, an inspection's time does not put it behind
+	// the other clients of its namespace. Otherwise the requests of a burst would take turns, and all time out together.
+	graceTime = 1500 * time.Millisecond
+	// penaltyPerByte lets the small requests of a recent client go before a burst of large ones from new clients.
+	penaltyPerByte = 500 * time.Nanosecond
 )
 
 type firewall struct {
@@ -57,15 +56,19 @@ type firewall struct {
 	queue *queue
 }
 
-// Check admits a request unless a rule interrupts it. After an error, the proxy returns 500.
-func (f firewall) Check(ctx context.Context, check *authv3.CheckRequest) (*authv3.CheckResponse, error) {
-	attributes := check.GetAttributes()
-	call := newCall(attributes)
+// check admits the request of an encoded AttributeContext, unless a rule interrupts it. After an error, the proxy
+// returns 500.
+func (f firewall) check(ctx context.Context, encoded []byte) (*authv3.CheckResponse, error) {
+	caller, err := decodeWithoutRequest(encoded)
+	if err != nil {
+		return nil, err
+	}
+	call := newCall(caller, len(encoded))
 	f.queue.add(call)
 	defer f.queue.finish(call)
 	ctx.Value(receivedKey{}).(func())()
 
-	interruption, err := f.inspectInSlices(ctx, call, attributes)
+	interruption, err := f.inspectInSlices(ctx, call, encoded)
 	switch {
 	case errors.Is(err, errQueueFull):
 		return deny(typev3.StatusCode_ServiceUnavailable), nil
@@ -81,8 +84,12 @@ func (f firewall) Check(ctx context.Context, check *authv3.CheckRequest) (*authv
 }
 
 // inspectInSlices inspects the request of a queued call, and waits for a worker before each time slice.
-func (f firewall) inspectInSlices(ctx context.Context, call *call, attributes *authv3.AttributeContext) (*types.Interruption, error) {
+func (f firewall) inspectInSlices(ctx context.Context, call *call, encoded []byte) (*types.Interruption, error) {
 	if err := call.wait(ctx); err != nil {
+		return nil, err
+	}
+	attributes := &authv3.AttributeContext{}
+	if err := proto.Unmarshal(encoded, attributes); err != nil {
 		return nil, err
 	}
 	tx := f.waf.NewTransactionWithID(attributes.GetRequest().GetHttp().GetId())
@@ -149,28 +156,6 @@ func inspect(tx types.Transaction, attributes *authv3.AttributeContext) error {
 	return err
 }
 
-// receivedKey is the context key of the function that Check calls once the queue counts the message.
-type receivedKey struct{}
-
-// limitReceiving enforces receivingBytesMax, because gRPC buffers a whole message before the queue can see it.
-func limitReceiving() tap.ServerInHandle {
-	var receiving atomic.Int64
-	return func(ctx context.Context, info *tap.Info) (context.Context, error) {
-		// The proxy always declares the length.
-		length, _ := strconv.ParseUint(strings.Join(info.Header.Get("content-length"), ""), 10, 32)
-		bytes := int64(length) + callBytes
-		// A call must leave room for 16 more of its size, so that smaller calls still fit when large ones do not.
-		if receiving.Add(bytes)+16*bytes > receivingBytesMax {
-			receiving.Add(-bytes)
-			return nil, errors.New("too many calls are arriving")
-		}
-
-		received := sync.OnceFunc(func() { receiving.Add(-bytes) })
-		context.AfterFunc(ctx, received)
-		return context.WithValue(ctx, receivedKey{}, received), nil
-	}
-}
-
 func main() {
 	address := flag.String("listen", ":9001", "the address to listen on")
 	path := flag.String("rules", "rules.conf", "the file with the SecLang directives")
@@ -194,9 +179,9 @@ func main() {
 	if err != nil {
 		log.Fatalf("failed to listen: %v", err)
 	}
-	server := grpc.NewServer(grpc.InTapHandle(limitReceiving()))
 	calls := newQueue(min(runtime.GOMAXPROCS(0), workersMax))
-	authv3.RegisterAuthorizationServer(server, firewall{waf, calls})
+	go calls.decayTimes(context.Background())
+	server := newServer(firewall{waf, calls})
 	terminated, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	context.AfterFunc(terminated, server.GracefulStop)
 	if err := server.Serve(listener); err != nil {

@@ -1,4 +1,4 @@
-// This file shares the CPU time and the memory among clients, namespaces and size classes.
+// This file shares the CPU time and the memory among clients and namespaces.
 
 package main
 
@@ -6,24 +6,21 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math/bits"
 	"net/netip"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
 	authv3 "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
-	"google.golang.org/protobuf/proto"
 )
 
 var errQueueFull = errors.New("the queue is full")
 
 // call is a request in the queue.
 type call struct {
-	// groups has the call's client, namespace and size class. Its time and memory count for each of them.
-	groups [3]string
-	// size is that of the message.
+	// groups has the call's client and namespace. Its time and memory count for both.
+	groups [2]string
+	// size is that of the message, in bytes.
 	size int
 	// wake receives nil when the call may run, or errQueueFull.
 	wake chan error
@@ -36,18 +33,15 @@ type call struct {
 	used, recent time.Duration
 }
 
-func newCall(attributes *authv3.AttributeContext) *call {
+func newCall(attributes *authv3.AttributeContext, size int) *call {
 	// A client is an IPv4 address or an IPv6 /64.
 	ip, _ := netip.ParseAddr(attributes.GetSource().GetAddress().GetSocketAddress().GetAddress())
 	client, _ := ip.Prefix(min(ip.BitLen(), 64))
 	// The host would not do, because a client can invent hosts below a wildcard.
 	namespace := attributes.GetContextExtensions()["namespace"]
-	// The sizes in one class differ by less than a factor of 4.
-	size := proto.Size(attributes)
-	class := bits.Len(uint(size)) / 2
 
 	return &call{
-		groups: [...]string{"client " + client.String(), "namespace " + namespace, "class " + strconv.Itoa(class)},
+		groups: [...]string{"client " + client.String(), "namespace " + namespace},
 		size:   size,
 		wake:   make(chan error, 1),
 	}
@@ -87,14 +81,12 @@ type queue struct {
 }
 
 func newQueue(workers int) *queue {
-	q := &queue{
+	return &queue{
 		workers: workers,
 		running: map[*call]time.Time{},
 		bytesOf: map[string]int{},
 		timeOf:  map[string]time.Duration{},
 	}
-	go q.decayTimes()
-	return q
 }
 
 // add queues a new call. The caller must call finish, even if the call never runs.
@@ -116,7 +108,8 @@ func (q *queue) pause(c *call) {
 	defer q.mutex.Unlock()
 
 	q.stop(c)
-	q.waiting = append(q.waiting, c)
+	// Of two calls with the same priority, the one that has begun continues.
+	q.waiting = slices.Insert(q.waiting, 0, c)
 	q.assignWorkers()
 
 	paused := slices.DeleteFunc(slices.Clone(q.waiting), func(other *call) bool { return other.used == 0 })
@@ -180,15 +173,17 @@ func (q *queue) reject(c *call) {
 //
 // It compares the time used, not the backlog. Otherwise a few expensive calls could starve a busy client or namespace.
 func (q *queue) compareTime(a, b *call) int {
-	return cmp.Or(cmp.Compare(q.timeAgainst(a), q.timeAgainst(b)), cmp.Compare(a.size, b.size))
+	return cmp.Compare(q.timeAgainst(a), q.timeAgainst(b))
 }
 
-// timeAgainst returns the recent time of a call's groups, without that of the call itself during its grace time.
+// timeAgainst returns the recent time of a call's groups plus the penalty for its size. During its grace time, the
+// call's own time counts only for its namespace, where it affects all calls alike.
 func (q *queue) timeAgainst(c *call) time.Duration {
-	if c.used > graceTimePerByte*time.Duration(c.size) {
-		return total(q.timeOf, c)
+	against := total(q.timeOf, c) + penaltyPerByte*time.Duration(c.size)
+	if c.used <= graceTime {
+		against -= c.recent
 	}
-	return total(q.timeOf, c) - c.recent*time.Duration(len(c.groups))
+	return against
 }
 
 // compareMemory orders the calls of a full queue, which rejects the last.
@@ -213,22 +208,33 @@ func (q *queue) setBytes(c *call, bytes int) {
 	}
 }
 
-// decayTimes halves all times every second, so that only recent inspections count. It never returns.
-func (q *queue) decayTimes() {
-	for range time.Tick(time.Second) {
-		q.mutex.Lock()
-		for group := range q.timeOf {
-			q.timeOf[group] /= 2
-			if q.timeOf[group] < time.Millisecond {
-				delete(q.timeOf, group)
-			}
+// decayTimes halves all times every second, so that only recent inspections count. It returns when ctx ends.
+func (q *queue) decayTimes(ctx context.Context) {
+	ticks := time.Tick(time.Second)
+	for {
+		select {
+		case <-ticks:
+			q.halveTimes()
+		case <-ctx.Done():
+			return
 		}
-		for _, c := range q.waiting {
-			c.recent /= 2
+	}
+}
+
+func (q *queue) halveTimes() {
+	q.mutex.Lock()
+	defer q.mutex.Unlock()
+
+	for group := range q.timeOf {
+		q.timeOf[group] /= 2
+		if q.timeOf[group] < time.Millisecond {
+			delete(q.timeOf, group)
 		}
-		for c := range q.running {
-			c.recent /= 2
-		}
-		q.mutex.Unlock()
+	}
+	for _, c := range q.waiting {
+		c.recent /= 2
+	}
+	for c := range q.running {
+		c.recent /= 2
 	}
 }

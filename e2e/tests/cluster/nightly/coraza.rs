@@ -17,9 +17,9 @@ use e2e::http_client::Connection;
 use e2e::process::{Options, TIMEOUT, tail};
 use e2e::shop::{Shop, ingress};
 use e2e::swarm::usage;
-use futures_util::StreamExt;
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -28,6 +28,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use parking_lot::Mutex;
+use prost::encoding::WireType;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -328,20 +329,6 @@ async fn a_burst_of_large_forms_does_not_fail_as_a_whole(port: u16) -> Result<()
     Ok(())
 }
 
-/// More inspections are paused than the firewall keeps. It aborts some before the rule set has added up their score.
-async fn aborted_inspections_admit_nothing(port: u16) -> Result<()> {
-    let body = format!(r#"{{"q":"<script>alert(1)</script>","{}":[1,1,1,1,1,1]}}"#, "select a ".repeat(3_000));
-    let attack = |client| Form { body: body.clone().into(), ..Form::slowest(client) }.post(port);
-    let statuses = try_join_all((10..60).map(attack)).await?;
-    ensure!(!statuses.iter().any(StatusCode::is_success), "an attack was admitted: {statuses:?}");
-    ensure!(statuses.contains(&StatusCode::SERVICE_UNAVAILABLE), "no inspection was aborted: {statuses:?}");
-
-    // These reuse the transactions of the aborted inspections.
-    assert_eq!(attack(2).await?, StatusCode::FORBIDDEN);
-    assert_eq!(Form::honest(2, 24).post(port).await?, StatusCode::OK);
-    Ok(())
-}
-
 async fn floods_delay_only_the_attacker(port: u16) -> Result<()> {
     let burst = try_join_all((0..500).map(|_| Form::honest(2, 0).post(port))).await?;
     ensure!(burst.iter().all(StatusCode::is_success), "an honest burst from one address got {burst:?}");
@@ -367,30 +354,12 @@ fn nested(tags: &[u32], value: &[u8]) -> Bytes {
     message.into()
 }
 
-/// Calls the firewall on a new connection, as a proxy does, and returns whether it responded within five seconds.
-///
-/// `request` is a `CheckRequest` without a source or namespace. A concatenation of messages decodes as one.
-async fn check(client: u16, request: Bytes) -> Result<bool> {
-    let source = nested(&[1, 1, 1, 1, 2], format!("10.0.{}.{}", client / 256, client % 256).as_bytes());
-    let entry = [nested(&[1], b"namespace"), nested(&[2], format!("flood-{}", client % 2).as_bytes())].concat();
-    let caller = [source, nested(&[1, 10], &entry)].concat();
-    let length = u32::try_from(caller.len() + request.len())?.to_be_bytes();
-    let body = Full::new(Bytes::from([&[0], &length[..], &caller].concat()).chain(request));
-    let call = Request::post("http://firewall/envoy.service.auth.v3.Authorization/Check");
-    let call = call.header(CONTENT_TYPE, "application/grpc").body(body)?;
-
-    let stream = TokioIo::new(TcpStream::connect(FIREWALL).await?);
-    let (mut sender, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await?;
-    tokio::spawn(connection);
-    Ok(timeout(Duration::from_secs(5), sender.send_request(call)).await.is_ok())
-}
-
-/// Sends 1 GB of calls at once. They bypass the proxy, because the limits of a single one would stop them.
-async fn many_addresses_do_not_exhaust_the_memory(port: u16, pid: u32) -> Result<()> {
-    let form = Form::expensive(2, 124);
-    let content_type = [nested(&[1], b"content-type"), nested(&[2], b"application/x-www-form-urlencoded")].concat();
-    // The method, headers, path, host and protocol, and the body as text and as bytes.
-    let fields: [(u32, &[u8]); 7] = [
+/// Encodes `form` as the field `request` of an `AttributeContext`, with this many empty header lines.
+fn encode_request(form: &Form, empty_lines: usize) -> Bytes {
+    let content_type = [nested(&[1], b"content-type"), nested(&[2], form.content_type.as_bytes())].concat();
+    let lines = nested(&[1, 1], b"a").repeat(empty_lines);
+    // The method, headers, path, host and protocol, the body as text and as bytes, and the header lines.
+    let fields: [(u32, &[u8]); 8] = [
         (2, b"POST"),
         (3, &content_type),
         (4, b"/"),
@@ -398,21 +367,80 @@ async fn many_addresses_do_not_exhaust_the_memory(port: u16, pid: u32) -> Result
         (10, b"HTTP/1.1"),
         (11, &form.body),
         (12, &form.body),
+        (13, &lines),
     ];
-    let request = Bytes::from(fields.map(|(tag, value)| nested(&[1, 4, 2, tag], value)).concat());
-    let attack = tokio::spawn(try_join_all((0..4_000).map(|client| check(client, request.clone()))));
+    fields.map(|(tag, value)| nested(&[4, 2, tag], value)).concat().into()
+}
+
+/// Calls the firewall on a new connection, as a proxy does, and returns the body of its response.
+async fn check(client: u16, request: Bytes) -> Result<Bytes> {
+    let source = nested(&[1, 1, 1, 2], format!("10.0.{}.{}", client / 256, client % 256).as_bytes());
+    let entry = [nested(&[1], b"namespace"), nested(&[2], format!("flood-{}", client % 2).as_bytes())].concat();
+    let caller = [source, nested(&[10], &entry)].concat();
+
+    // All calls share the memory of `request`, so the start of the message is encoded by hand.
+    let mut start = Vec::new();
+    prost::encoding::encode_key(1, WireType::LengthDelimited, &mut start);
+    prost::encode_length_delimiter(caller.len() + request.len(), &mut start)?;
+    start.extend(caller);
+    let length = u32::try_from(start.len() + request.len())?.to_be_bytes();
+    let body = Full::new(Bytes::from([&[0], &length[..], &start].concat()).chain(request));
+    let call = Request::post("http://firewall/envoy.service.auth.v3.Authorization/Check");
+    let call = call.header(CONTENT_TYPE, "application/grpc").body(body)?;
+
+    let stream = TokioIo::new(TcpStream::connect(FIREWALL).await?);
+    let (mut sender, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await?;
+    tokio::spawn(connection);
+    Ok(sender.send_request(call).await?.into_body().collect().await?.to_bytes())
+}
+
+/// More inspections are paused than the firewall keeps. It aborts one before the rule set has added up its score.
+async fn aborted_inspections_admit_nothing(port: u16) -> Result<()> {
+    let body = format!(r#"{{"q":"<script>alert(1)</script>","{}":[1,1,1,1,1,1]}}"#, "select a ".repeat(14_000));
+    let request = encode_request(&Form { body: body.into(), ..Form::slowest(2) }, 0);
+    // These calls bypass the proxy, because they would time out before so many have used up their grace time.
+    let mut calls: FuturesUnordered<_> = (0..30).map(|client| check(client, request.clone())).collect();
+    let first = timeout(Duration::from_mins(1), calls.next()).await?.context("no call was made")??;
+    // This is `denied_response.status.code`, as a varint.
+    let unavailable = nested(&[2, 1], &[0x08, 0xf7, 0x03]);
+    ensure!(first.ends_with(&unavailable), "the first response is not 503, but {first:?}");
+    drop(calls);
+
+    // These reuse the transactions of the aborted inspections.
+    assert_eq!(Form::new(2, "%3Cscript%3E", 1).post(port).await?, StatusCode::FORBIDDEN);
+    assert_eq!(Form::honest(2, 24).post(port).await?, StatusCode::OK);
+    Ok(())
+}
+
+/// Sends 4,000 calls at once. They bypass the proxy, because the limits of a single one would stop them.
+async fn many_addresses_do_not_exhaust_the_memory(port: u16, pid: u32, request: Bytes) -> Result<()> {
+    let times_out = |client| timeout(Duration::from_secs(5), check(client, request.clone())).map(|it| it.is_err());
+    let attack = tokio::spawn(join_all((0..4_000).map(times_out)));
     while !attack.is_finished() {
         // These wait for each other in the full queue.
         let statuses = try_join_all((0..4).map(|_| Form::honest(3, 2).post(port))).await?;
         ensure!(statuses.iter().all(StatusCode::is_success), "another namespace got {statuses:?}");
     }
-    ensure!(attack.await??.contains(&false), "no call had to wait");
+    ensure!(attack.await?.contains(&true), "no call had to wait");
 
     let peak_mib = usage::memory(pid)?.peak >> 10;
     eprintln!("the firewall used at most {peak_mib} MiB");
     ensure!(peak_mib < MEMORY_LIMIT_MIB, "the firewall used {peak_mib} MiB");
-    let status = form.post(port).await?;
+    let status = Form::expensive(2, 124).post(port).await?;
     ensure!(!status.is_server_error(), "a large form still gets {status} after the flood");
+    Ok(())
+}
+
+#[test]
+fn the_queue_of_the_firewall_passes_its_own_tests() -> Result<()> {
+    let mut go = Command::new("go");
+    go.args(["test", "-trimpath", "-count=1"]).env("CGO_ENABLED", "0").current_dir(Path::new(RULES).with_file_name(""));
+    let Ok(output) = go.output() else {
+        testkit::not_run("the tests of the firewall", "missing: `go` on the PATH");
+        return Ok(());
+    };
+    let text = [output.stdout, output.stderr].concat();
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&text));
     Ok(())
 }
 
@@ -461,7 +489,10 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     long_inspections_delay_only_the_attacker(port).await?;
     a_burst_of_large_forms_does_not_fail_as_a_whole(port).await?;
     aborted_inspections_admit_nothing(port).await?;
-    many_addresses_do_not_exhaust_the_memory(port, firewall.0.id()).await?;
+    let large = encode_request(&Form::expensive(2, 124), 0);
+    many_addresses_do_not_exhaust_the_memory(port, firewall.0.id(), large).await.context("1 GB of large forms")?;
+    let lines = encode_request(&Form::honest(2, 0), 2_000);
+    many_addresses_do_not_exhaust_the_memory(port, firewall.0.id(), lines).await.context("many header lines")?;
 
     drop(firewall);
     assert_eq!(upload(port, "holiday").await?, StatusCode::INTERNAL_SERVER_ERROR, "the route must fail closed");
