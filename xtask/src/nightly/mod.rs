@@ -30,7 +30,7 @@ enum Job {
     Cluster,
     /// Leader failures with a real API server
     Failover,
-    /// The cluster tests that run alone: the Helm lifecycle, outages, slow links and resource limits
+    /// The cluster tests that run alone: the Helm lifecycle, outages, slow links, resource limits and the firewall
     Serial,
     /// An upgrade from the last release and a rollback, under traffic
     Upgrade,

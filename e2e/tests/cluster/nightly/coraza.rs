@@ -431,30 +431,6 @@ async fn many_addresses_do_not_exhaust_the_memory(port: u16, pid: u32, request: 
     Ok(())
 }
 
-#[test]
-fn the_queue_of_the_firewall_passes_its_own_tests() -> Result<()> {
-    let mut go = Command::new("go");
-    go.args(["test", "-trimpath", "-count=1"]).env("CGO_ENABLED", "0").current_dir(Path::new(RULES).with_file_name(""));
-    let Ok(output) = go.output() else {
-        testkit::not_run("the tests of the firewall", "missing: `go` on the PATH");
-        return Ok(());
-    };
-    let text = [output.stdout, output.stderr].concat();
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&text));
-    Ok(())
-}
-
-#[test]
-fn nothing_that_coraza_blocks_reaches_the_backend_and_uploads_and_streams_do() -> Result<()> {
-    let Some((firewall, crs_requests)) = built("firewall").zip(built("crs-requests")) else {
-        testkit::not_run("a real firewall", "missing: the firewall; `cargo xtask nightly cluster coraza` builds it");
-        return Ok(());
-    };
-    let Some(_network) = external_service::enter_network("a real firewall")? else { return Ok(()) };
-    usage::raise_descriptors();
-    Runtime::new()?.block_on(protect(&firewall, &cases(&crs_requests)?))
-}
-
 async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     let shop = Shop::copy()?;
     let directory = tempfile::tempdir()?;
@@ -497,4 +473,35 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     drop(firewall);
     assert_eq!(upload(port, "holiday").await?, StatusCode::INTERNAL_SERVER_ERROR, "the route must fail closed");
     up.stop()
+}
+
+/// The floods use all cores, and the honest requests have five seconds.
+mod serial {
+    use super::{Command, Path, RULES, Result, Runtime, built, cases, ensure, external_service, protect, usage};
+
+    #[test]
+    fn the_queue_of_the_firewall_passes_its_own_tests() -> Result<()> {
+        let mut go = Command::new("go");
+        go.args(["test", "-trimpath", "-count=1"])
+            .env("CGO_ENABLED", "0")
+            .current_dir(Path::new(RULES).with_file_name(""));
+        let Ok(output) = go.output() else {
+            testkit::not_run("the tests of the firewall", "missing: `go` on the PATH");
+            return Ok(());
+        };
+        let text = [output.stdout, output.stderr].concat();
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&text));
+        Ok(())
+    }
+
+    #[test]
+    fn nothing_that_coraza_blocks_reaches_the_backend_and_uploads_and_streams_do() -> Result<()> {
+        let Some((firewall, crs_requests)) = built("firewall").zip(built("crs-requests")) else {
+            testkit::not_run("a real firewall", "missing: the firewall; `cargo xtask nightly serial coraza` builds it");
+            return Ok(());
+        };
+        let Some(_network) = external_service::enter_network("a real firewall")? else { return Ok(()) };
+        usage::raise_descriptors();
+        Runtime::new()?.block_on(protect(&firewall, &cases(&crs_requests)?))
+    }
 }
