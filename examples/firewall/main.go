@@ -48,7 +48,7 @@ const (
 	// the other clients of its namespace. Otherwise the requests of a burst would take turns, and all time out together.
 	graceTime = 1500 * time.Millisecond
 	// penaltyPerByte lets the small requests of a recent client go before a burst of large ones from new clients.
-	penaltyPerByte = 500 * time.Nanosecond
+	penaltyPerByte = 1500 * time.Nanosecond
 )
 
 type firewall struct {

@@ -18,8 +18,8 @@ var errQueueFull = errors.New("the queue is full")
 
 // call is a request in the queue.
 type call struct {
-	// groups has the call's client and namespace. Its time and memory count for both.
-	groups [2]string
+	// client and namespace are the keys of the call's two groups. Its time and memory count for both.
+	client, namespace string
 	// size is that of the message, in bytes.
 	size int
 	// wake receives nil when the call may run, or errQueueFull.
@@ -41,19 +41,15 @@ func newCall(attributes *authv3.AttributeContext, size int) *call {
 	namespace := attributes.GetContextExtensions()["namespace"]
 
 	return &call{
-		groups: [...]string{"client " + client.String(), "namespace " + namespace},
-		size:   size,
-		wake:   make(chan error, 1),
+		client:    "client " + client.String(),
+		namespace: "namespace " + namespace,
+		size:      size,
+		wake:      make(chan error, 1),
 	}
 }
 
-// total adds up the usage of the call's groups.
-func total[T int | time.Duration](usage map[string]T, c *call) T {
-	var sum T
-	for _, group := range c.groups {
-		sum += usage[group]
-	}
-	return sum
+func (c *call) groups() []string {
+	return []string{c.client, c.namespace}
 }
 
 // wait blocks until the call may run. After an error, it must not run.
@@ -140,7 +136,7 @@ func (q *queue) stop(c *call) {
 	elapsed := time.Since(start)
 	c.used += elapsed
 	c.recent += elapsed
-	for _, group := range c.groups {
+	for _, group := range c.groups() {
 		q.timeOf[group] += elapsed
 	}
 }
@@ -176,19 +172,23 @@ func (q *queue) compareTime(a, b *call) int {
 	return cmp.Compare(q.timeAgainst(a), q.timeAgainst(b))
 }
 
-// timeAgainst returns the recent time of a call's groups plus the penalty for its size. During its grace time, the
-// call's own time counts only for its namespace, where it affects all calls alike.
+// timeAgainst returns the recent time of a call's client and namespace, plus the penalty for its size.
 func (q *queue) timeAgainst(c *call) time.Duration {
-	against := total(q.timeOf, c) + penaltyPerByte*time.Duration(c.size)
+	client, namespace := q.timeOf[c.client], q.timeOf[c.namespace]
 	if c.used <= graceTime {
-		against -= c.recent
+		client -= c.recent
 	}
-	return against
+	// The namespace counts half, because any client can add to it.
+	return client + namespace/2 + penaltyPerByte*time.Duration(c.size)
 }
 
 // compareMemory orders the calls of a full queue, which rejects the last.
 func (q *queue) compareMemory(a, b *call) int {
-	return cmp.Or(cmp.Compare(total(q.bytesOf, a), total(q.bytesOf, b)), cmp.Compare(a.size, b.size))
+	return cmp.Or(cmp.Compare(q.bytesAgainst(a), q.bytesAgainst(b)), cmp.Compare(a.size, b.size))
+}
+
+func (q *queue) bytesAgainst(c *call) int {
+	return q.bytesOf[c.client] + q.bytesOf[c.namespace]
 }
 
 func without(calls []*call, c *call) []*call {
@@ -200,7 +200,7 @@ func (q *queue) setBytes(c *call, bytes int) {
 	added := bytes - c.bytes
 	c.bytes = bytes
 	q.bytes += added
-	for _, group := range c.groups {
+	for _, group := range c.groups() {
 		q.bytesOf[group] += added
 		if q.bytesOf[group] == 0 {
 			delete(q.bytesOf, group)

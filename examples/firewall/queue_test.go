@@ -64,8 +64,12 @@ func simulate(t *testing.T, name string, test func(*testing.T, *simulation)) {
 func (s *simulation) send(client, namespace int, r request) error {
 	ctx, cancel := context.WithTimeout(s.ctx, proxyTimeout)
 	defer cancel()
-	groups := [...]string{fmt.Sprint("client ", client), fmt.Sprint("namespace ", namespace)}
-	c := &call{groups: groups, size: r.size, wake: make(chan error, 1)}
+	c := &call{
+		client:    fmt.Sprint("client ", client),
+		namespace: fmt.Sprint("namespace ", namespace),
+		size:      r.size,
+		wake:      make(chan error, 1),
+	}
 	s.queue.add(c)
 	defer s.queue.finish(c)
 
@@ -177,13 +181,13 @@ func TestABurstPassesAsFarAsTheWorkersSuffice(t *testing.T) {
 	}
 }
 
-func TestSmallRequestsGoBeforeLargeOnesFromNewClients(t *testing.T) {
+func TestSmallRequestsOfAnActiveClientGoBeforeLargeOnesOfNewClients(t *testing.T) {
 	simulate(t, "one namespace", func(t *testing.T, s *simulation) {
 		s.tasks.Go(func() { s.burst(100, 1, largeForm) })
-		for range 5 {
+		for range 10 {
 			start := time.Now()
-			s.mustPass(t, 0, 0, smallGet)
-			if waited := time.Since(start) - smallGet.cost; waited > timeSlice {
+			s.mustPass(t, 0, 0, smallForm)
+			if waited := time.Since(start) - smallForm.cost; waited > timeSlice {
 				t.Errorf("a small request waited for %v", waited)
 			}
 		}

@@ -467,7 +467,7 @@ async fn protect(program: &Path, cases: &[Case]) -> Result<()> {
     aborted_inspections_admit_nothing(port).await?;
     let large = encode_request(&Form::expensive(2, 124), 0);
     many_addresses_do_not_exhaust_the_memory(port, firewall.0.id(), large).await.context("1 GB of large forms")?;
-    let lines = encode_request(&Form::honest(2, 0), 2_000);
+    let lines = encode_request(&Form::expensive(2, 2), 2_000);
     many_addresses_do_not_exhaust_the_memory(port, firewall.0.id(), lines).await.context("many header lines")?;
 
     drop(firewall);
