@@ -11,7 +11,7 @@ spec:
     backendRef: {name: firewall, port: 9001}
     protocol: GRPC
     forwardBody: {maxBytes: 131072, allowPartial: true}
-    timeoutMilliseconds: 5000
+    timeoutMilliseconds: 10000
 ---
 apiVersion: v1
 kind: Service

@@ -110,8 +110,20 @@ func (q *queue) pause(c *call) {
 
 	paused := slices.DeleteFunc(slices.Clone(q.waiting), func(other *call) bool { return other.used == 0 })
 	if len(paused) > pausedMax {
-		q.reject(slices.MaxFunc(paused, q.compareTime))
+		q.rejectOneOf(paused)
 	}
+}
+
+// rejectOneOf rejects a call of the client that has the most. By time alone, one client could displace the large calls
+// of others with a series of smaller ones.
+func (q *queue) rejectOneOf(calls []*call) {
+	callsOf := map[string]int{}
+	for _, c := range calls {
+		callsOf[c.client]++
+	}
+	q.reject(slices.MaxFunc(calls, func(a, b *call) int {
+		return cmp.Or(cmp.Compare(callsOf[a.client], callsOf[b.client]), q.compareTime(a, b))
+	}))
 }
 
 // finish removes a call in any state.

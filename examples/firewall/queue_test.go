@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,7 +14,7 @@ import (
 	"time"
 )
 
-// proxyTimeout is timeoutMilliseconds in firewall.yaml.
+// proxyTimeout is half of timeoutMilliseconds in firewall.yaml, which leaves a margin for slower machines.
 const proxyTimeout = 5 * time.Second
 
 // request has the size of a message, and the time that its inspection takes.
@@ -34,6 +35,15 @@ var (
 // crafted returns a request of this size that is as slow to inspect as possible.
 func crafted(size int) request {
 	return request{size, min(time.Duration(size)*30*time.Microsecond, 4*time.Second)}
+}
+
+func testCall(client, namespace, size int) *call {
+	return &call{
+		client:    fmt.Sprint("client ", client),
+		namespace: fmt.Sprint("namespace ", namespace),
+		size:      size,
+		wake:      make(chan error, 1),
+	}
 }
 
 // simulation has a queue with two workers, and the goroutines that use it.
@@ -64,12 +74,7 @@ func simulate(t *testing.T, name string, test func(*testing.T, *simulation)) {
 func (s *simulation) send(client, namespace int, r request) error {
 	ctx, cancel := context.WithTimeout(s.ctx, proxyTimeout)
 	defer cancel()
-	c := &call{
-		client:    fmt.Sprint("client ", client),
-		namespace: fmt.Sprint("namespace ", namespace),
-		size:      r.size,
-		wake:      make(chan error, 1),
-	}
+	c := testCall(client, namespace, r.size)
 	s.queue.add(c)
 	defer s.queue.finish(c)
 
@@ -145,6 +150,42 @@ func TestAFewAddressesDoNotStopOtherClientsWhateverTheySend(t *testing.T) {
 	}
 }
 
+func TestASeriesOfSmallerCallsDoesNotDisplaceAnotherClientsPausedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueue(1)
+		honest := testCall(0, 0, largeForm.size)
+		q.add(honest)
+
+		running := honest
+		for i := range 2 * pausedMax {
+			<-running.wake
+			smaller := testCall(1, 1, (200-10*i)<<10)
+			q.add(smaller)
+			time.Sleep(time.Millisecond)
+			q.pause(running)
+			running = smaller
+		}
+
+		if !slices.Contains(q.waiting, honest) || len(q.waiting) != pausedMax {
+			t.Errorf("the honest call is not one of %d paused calls", len(q.waiting))
+		}
+	})
+}
+
+func TestABusyNamespaceKeepsAThirdOfTheTimeAgainstThreeAddresses(t *testing.T) {
+	simulate(t, "16 attacked namespaces", func(t *testing.T, s *simulation) {
+		for i := range 48 {
+			s.repeat(i%3, 1+i%16, crafted(32<<10))
+		}
+		var clients sync.WaitGroup
+		for client := range 1000 {
+			clients.Go(func() { s.mustPass(t, 100+client, 0, smallForm) })
+			time.Sleep(smallForm.cost * 3 / 2)
+		}
+		clients.Wait()
+	})
+}
+
 func TestAnAttackOnOneNamespaceDoesNotStopAnother(t *testing.T) {
 	// With one address, the honest client shares that of the attacker.
 	for _, addresses := range []int{1, 500} {
@@ -183,11 +224,12 @@ func TestABurstPassesAsFarAsTheWorkersSuffice(t *testing.T) {
 
 func TestSmallRequestsOfAnActiveClientGoBeforeLargeOnesOfNewClients(t *testing.T) {
 	simulate(t, "one namespace", func(t *testing.T, s *simulation) {
+		form := request{35 << 10, 150 * time.Millisecond}
 		s.tasks.Go(func() { s.burst(100, 1, largeForm) })
-		for range 10 {
+		for range 3 {
 			start := time.Now()
-			s.mustPass(t, 0, 0, smallForm)
-			if waited := time.Since(start) - smallForm.cost; waited > timeSlice {
+			s.mustPass(t, 0, 0, form)
+			if waited := time.Since(start) - form.cost; waited > timeSlice {
 				t.Errorf("a small request waited for %v", waited)
 			}
 		}

@@ -101,7 +101,8 @@ fn manifests() -> String {
         ingress("shop", name, host, "app", 80).replacen("metadata: {", &metadata, 1)
     };
     [
-        MANIFESTS.to_owned(),
+        // Honest requests must pass within half of the example's timeout.
+        MANIFESTS.replace("timeoutMilliseconds: 10000", "timeoutMilliseconds: 5000"),
         slice("firewall", "firewall", "grpc", FIREWALL),
         service("shop"),
         slice("shop", "app", "http", BACKEND),
