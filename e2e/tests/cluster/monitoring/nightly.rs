@@ -40,16 +40,24 @@ fn discover(release: &Release, file: &Path) -> Result<()> {
 }
 
 /// Rolls and scales the application and the proxies, fails over, and upgrades the release with new settings.
-fn work(installation: &Installation, round: u32) -> Result<()> {
+fn work(installation: &Installation, prometheus: &Prometheus, round: u32) -> Result<()> {
     let release = &installation.release;
     let application = |line: &str| {
         release.plane.kubectl(&line.split(' ').chain(["deployment/web", "--namespace=team"]).collect::<Vec<_>>())?;
         release.plane.kubectl(&["rollout", "status", "deployment/web", "--namespace=team", "--timeout=300s"])
     };
-    for line in ["rollout restart", "scale --replicas=6", "scale --replicas=3"] {
-        application(line)?;
-        installation.new_ingress(&[])?;
-    }
+
+    // A rate needs two scrapes of the same leader. On a fast machine, a round would replace it sooner.
+    until(Duration::from_mins(10), "Prometheus sees the changes of the leader", || {
+        for line in ["rollout restart", "scale --replicas=6", "scale --replicas=3"] {
+            application(line)?;
+            installation.new_ingress(&[])?;
+        }
+        let leader = installation.leader()?.pod.name;
+        let changes = format!(r#"increase(scalws_controller_fleet_changes_total{{pod="{leader}"}}[5m]) > 0"#);
+        Ok(!prometheus.query(&changes)?.is_empty())
+    })?;
+
     release.kubectl(&["delete", "pod", &installation.leader()?.pod.name])?;
     let replicas = 3 - round % 2;
     let values = format!(
@@ -87,7 +95,7 @@ fn half_an_hour_of_ordinary_work_fires_no_alert() -> Result<()> {
             }
         });
         let mut rounds = (0..).take_while(|_| began.elapsed() < Duration::from_mins(30));
-        let worked = rounds.try_fold(0, |_, round| work(&installation, round).map(|()| round + 1));
+        let worked = rounds.try_fold(0, |_, round| work(&installation, &prometheus, round).map(|()| round + 1));
         is_over.store(true, Ordering::Relaxed);
         worked
     })?;
