@@ -99,10 +99,12 @@
   ingresses:
     a: {to: web, proxy-next-upstream: http_503, proxy-next-upstream-tries: 2}
     b: {at: h.test/b, to: web, proxy-next-upstream: http_503 non_idempotent}
+  # These requests need at most 9 retries in any order of members, and the retry budget always allows 10.
   requests: |
     / | tell-one: 503 | tell-two: 503 | tell-three: 503 => 503 by one or 503 by two or 503 by three | 2 asked
     / | POST | tell-one: 503 | tell-two: 503 | tell-three: 503 => 503 by one or 503 by two or 503 by three | 1 asked
-    /b | POST | body 10 | tell-one: 503 | tell-two: 503 | 10 times => three | three got @bytes: 10
+    /b | POST | body 10 | tell-one: 503 | tell-two: 503 | tell-three: 503 => 503 by one or 503 by two or 503 by three | 3 asked
+    /b | POST | body 10 | tell-one: 503 | tell-two: 503 | 3 times => three | three got @bytes: 10
 
 - story: Large headers need a large enough buffer, and a buffered response arrives complete.
   ingresses: {a: {}, b: {at: h.test/b, proxy-buffer-size: 256k, proxy-buffering: "on", proxy-http-version: "1.1"}}
