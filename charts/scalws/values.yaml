@@ -62,10 +62,9 @@ controller:
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  # Without any, the scheduler spreads the pods of each revision over nodes and zones, even if nodes have no zone label.
   # A constraint without a labelSelector selects these pods.
-  topologySpreadConstraints:
-  - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
-  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
+  topologySpreadConstraints: []
   priorityClassName: ""
   dnsPolicy: ""
   dnsConfig: {}
@@ -203,9 +202,7 @@ fleet:
   nodeSelector: {}
   tolerations: []
   affinity: {}
-  topologySpreadConstraints:
-  - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
-  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
+  topologySpreadConstraints: []
   priorityClassName: ""
   # With hostNetwork, this defaults to ClusterFirstWithHostNet.
   dnsPolicy: ""

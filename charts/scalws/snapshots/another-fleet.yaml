@@ -158,23 +158,6 @@ spec:
         sysctls:
         - name: net.ipv4.ip_unprivileged_port_start
           value: "0"
-      topologySpreadConstraints:
-      - labelSelector:
-          matchLabels:
-            app.kubernetes.io/component: proxy
-            app.kubernetes.io/instance: edge
-            app.kubernetes.io/name: scalws
-        maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-      - labelSelector:
-          matchLabels:
-            app.kubernetes.io/component: proxy
-            app.kubernetes.io/instance: edge
-            app.kubernetes.io/name: scalws
-        maxSkew: 1
-        topologyKey: topology.kubernetes.io/zone
-        whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: scalwsd
         image: localhost/scalws-proxy:0.1.0

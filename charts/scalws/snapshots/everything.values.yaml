@@ -23,6 +23,9 @@ controller:
   extraVolumeMounts: [{name: scratch, mountPath: /scratch}]
   extraContainers: [{name: shipper, image: "shipper:1"}]
 fleet:
+  topologySpreadConstraints:
+  - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
+  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
   name: edge
   ports: {http: 8080, https: 8443}
   extraPorts:

@@ -6,6 +6,7 @@ mod load_balancer;
 mod safe_changes;
 mod troubleshooting;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -106,6 +107,14 @@ fn upgrade(release: &Release, changed: &str) -> Result<()> {
     release.is_rolled_out()
 }
 
+/// Checks that each proxy has its own node. These nodes have no zone label, as in many bare-metal clusters.
+fn check_spread(release: &Release) -> Result<()> {
+    let proxies = release.proxies()?;
+    let nodes: BTreeSet<_> = proxies.iter().map(|(_, node)| node).collect();
+    ensure!(nodes.len() == proxies.len(), "proxies share a node: {proxies:?}");
+    Ok(())
+}
+
 /// Returns the CA bundle.
 fn ca_bundle(release: &Release) -> Result<String> {
     release.kubectl(&["get", "configmap", "scalws-ca-bundle", "--output=jsonpath={.data.ca\\.crt}"])
@@ -184,6 +193,7 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     release.plane.helm(&[&["rollback", "scalws", "1"], NAMESPACE].concat())?;
     release.is_rolled_out()?;
     release.is_current(3, 0)?;
+    check_spread(release)?;
     if !nightly() {
         return Ok(());
     }
@@ -192,6 +202,7 @@ fn run_maintenance(release: &Release, traffic: &Traffic) -> Result<()> {
     release.is_current(3, 0)?;
     phase("the proxies are of the release before again");
     upgrade(release, "")?;
+    check_spread(release)?;
     phase("a node is drained");
     let node = release.proxies()?.into_iter().map(|(_, node)| node).find(|node| node != "node-1");
     let node = node.context("all proxies are on one node")?;
