@@ -36,8 +36,9 @@ pub fn reference_markdown() -> String {
         write_unsupported(&mut out, group.entries);
     }
     out.push_str(
-        "\n## Grammar\n\nEnumerated values are case-insensitive, and only SIZE takes a unit. Control characters are \
-         not allowed, but lists\nmay span lines.\n\n",
+        "\n## Grammar\n\nEnumerated values are case-insensitive, and only SIZE and TIMES take a unit. Control \
+         characters are not allowed,\nexcept that a comma-separated list may have a line feed or tab before or after \
+         a comma. A carriage return makes it invalid.\n\n",
     );
     out.push_str("| class | allowed | example |\n|---|---|---|\n");
     let classes = entries().filter_map(|entry| entry.class).filter(|class| !is_spelled_out(class.name));
