@@ -22,7 +22,7 @@ use normalization::SPELLINGS;
 use render::AMENDMENTS;
 
 const WHAT: &str = "the comparison with nginx";
-const PAGE: &str = include_str!("../../../../../docs/reference/differences-from-nginx.md");
+const PAGE: &str = include_str!("../../../../../docs/guides/migrate-differences.md");
 /// From this many seeds on, as at night, every class of difference must occur.
 const SEEDS: u64 = 30;
 /// Seeds with rare cases: a protected route that a redirect outranks, and a dot segment before a trailing slash.
@@ -142,9 +142,8 @@ fn classes() -> BTreeSet<String> {
 
 #[test]
 fn the_reference_explains_exactly_the_classes_of_differences() {
-    let compared = PAGE.lines().take_while(|line| *line != "## Bodies, headers and connections");
-    let rows = compared.filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned()));
-    assert_eq!(rows.collect::<BTreeSet<_>>(), classes(), "the rows of differences-from-nginx.md, and the classes");
+    let marked = PAGE.split("<!-- class: ").skip(1).filter_map(|rest| Some(rest.split_once(" -->")?.0.to_owned()));
+    assert_eq!(marked.collect::<BTreeSet<_>>(), classes(), "the classes in migrate-differences.md, and in the test");
 }
 
 #[test]
