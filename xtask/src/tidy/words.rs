@@ -29,8 +29,8 @@ const BANNED: [(&str, &str); 17] = [
     ("verdict", "ACK, NACK or result"),
     ("withheld", "disabled"),
 ];
-/// Historical records and test inputs, which keep their wording.
-const KEEP_WORDING: [&str; 5] = ["crates/translate/tests/pairs", "docs/runs", "e2e/cases", "e2e/fuzz/seeds", file!()];
+/// Test inputs, which keep their wording.
+const KEEP_WORDING: [&str; 4] = ["crates/translate/tests/pairs", "e2e/cases", "e2e/fuzz/seeds", file!()];
 
 pub(super) fn check(file: &Text) -> Vec<Problem> {
     if is_foreign(&file.path) {

@@ -1,7 +1,7 @@
 //! The model checker explores every bounded run of two controllers: no epoch has two leaders and no agent rolls back.
 //!
 //! It uses the production elector. Sessions are modeled in `sessions.rs`, which `conformance.rs` compares with the
-//! production code. `docs/robustness.md` describes the coverage.
+//! production code. `docs/testing.md` describes the coverage.
 
 #![allow(missing_docs, unreachable_pub, reason = "a test is no library")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its figures")]

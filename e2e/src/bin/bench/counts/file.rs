@@ -1,4 +1,4 @@
-//! `docs/counts.tsv` has one line per measured quantity and commit, newest last.
+//! `e2e/counts.tsv` has one line per measured quantity and commit, newest last.
 
 use std::fmt::Write;
 use std::fs;

@@ -153,7 +153,7 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
         results.push((*row, summarize(&bench.measure(*row).with_context(|| format!("row {}", row.name()))?)));
     }
     let names: Vec<&str> = bench.proxies.iter().map(|(name, _)| *name).collect();
-    for (idle, columns, plot) in [(false, &REQUEST_COLUMNS[..], "proxy-cpu"), (true, &IDLE_COLUMNS, "proxy-memory")] {
+    for (idle, columns) in [(false, &REQUEST_COLUMNS[..]), (true, &IDLE_COLUMNS)] {
         let rows: Vec<_> = results.iter().filter(|(row, _)| row.is_idle() == idle).collect();
         if rows.is_empty() {
             continue;
@@ -165,11 +165,11 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
                 println!("| {} | {name} | {} |", row.name(), cells.join(" | "));
             }
         }
-        if let Some(dir) = &options.plots {
+        if !idle && let Some(dir) = &options.plots {
             let ratio = columns.iter().position(|name| name.ends_with("/ nginx")).unwrap_or(0);
             let groups = rows.iter().map(|(row, proxies)| (row.name(), proxies.iter().map(|it| it[ratio]).collect()));
             let title = format!("{}, relative to nginx; shorter is better", columns[0]);
-            Bars { title, names: &names, groups: groups.collect() }.write(dir, plot)?;
+            Bars { title, names: &names, groups: groups.collect() }.write(dir, "proxy-cpu")?;
         }
     }
     Ok(())

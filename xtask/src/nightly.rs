@@ -1,14 +1,10 @@
 //! `cargo xtask nightly`: the checks that take too long to run on every change, as jobs that can run apart.
 
-mod last_runs;
-
-use std::fmt;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 
-use self::last_runs::Run;
 use crate::command::{self, cargo};
 use crate::release::base_image;
 use crate::steps::{self, Step};
@@ -50,20 +46,10 @@ enum Job {
     IngressConformance,
     /// The planted bugs in e2e/mutants, each of which must make a test fail
     Mutants,
-    /// Instruction and allocation counts of an optimized build, compared with docs/counts.tsv
+    /// Instruction and allocation counts of an optimized build, compared with e2e/counts.tsv
     Counts,
     /// Every fuzz target, for one minute each
     Fuzz,
-}
-
-/// The error of a job in which no test failed, but this many could not run.
-#[derive(Debug)]
-struct Incomplete(usize);
-
-impl fmt::Display for Incomplete {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of the tests could not run; the lines with NOT RUN say what is missing", self.0)
-    }
 }
 
 impl Job {
@@ -111,23 +97,6 @@ impl Job {
         }
     }
 
-    /// Runs the job and records its result, unless options change what it tests.
-    fn run_and_record(self, options: &Options, commit: &str) -> Result<()> {
-        if !options.filter.is_empty() || options.from.is_some() {
-            return self.run(options);
-        }
-
-        let started = SystemTime::now();
-        let outcome = self.run(options);
-        let duration = started.elapsed().unwrap_or_default();
-        let result = match &outcome {
-            Ok(()) => "passed",
-            Err(error) if error.is::<Incomplete>() => "incomplete",
-            Err(_) => "failed",
-        };
-        outcome.and(Run { job: &self.name(), started, commit, duration, result }.record())
-    }
-
     fn run(self, options: &Options) -> Result<()> {
         match self {
             Job::IngressConformance => conformance::run_ingress(),
@@ -173,7 +142,7 @@ impl Job {
   cargo xtask nightly mutants no-fence        one planted bug
   cargo xtask nightly upgrade --from main~5   an upgrade from another commit
 
-A job that runs without a filter or --from updates its row in docs/runs/README.md.
+The last lines of the output have the result and duration of each job.
 Exit codes: 0 passed, 1 a test failed or could not run, 2 invalid arguments.")]
 pub(crate) struct Options {
     /// Run only this job
@@ -186,11 +155,8 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let commit = last_runs::current_commit()?;
-    eprintln!("commit {commit}");
-
     let jobs = options.job.as_ref().map_or(Job::value_variants(), std::slice::from_ref);
-    let named: Vec<_> = jobs.iter().map(|job| (job.name(), || job.run_and_record(options, &commit))).collect();
+    let named: Vec<_> = jobs.iter().map(|job| (job.name(), || job.run(options))).collect();
     steps::run(&named.iter().map(|(name, run)| -> Step { (name, run) }).collect::<Vec<_>>(), false)
 }
 
@@ -240,7 +206,7 @@ fn tests(job: Job, filter: &[String], env: &[(&str, &str)]) -> Result<()> {
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     let env = [env, &[("SCALWS_NIGHTLY", "1")]].concat();
     let skipped = Runner { jobs, timeout: Duration::from_hours(1), env: &env }.run(&tests)?;
-    ensure!(skipped == 0, Incomplete(skipped));
+    ensure!(skipped == 0, "{skipped} of the tests could not run; the lines with NOT RUN say what is missing");
     Ok(())
 }
 
@@ -254,7 +220,7 @@ fn counts() -> Result<()> {
         "--instructions",
         "200",
         "--check",
-        "docs/counts.tsv",
+        "e2e/counts.tsv",
     ]))
 }
 
@@ -266,7 +232,7 @@ mod tests {
 
     #[test]
     fn the_workflow_runs_every_job() {
-        let lines = include_str!("../../../.github/workflows/nightly.yaml").lines();
+        let lines = include_str!("../../.github/workflows/nightly.yaml").lines();
         let names = lines.filter_map(|line| line.trim().strip_prefix("- job: "));
         let listed: Vec<_> = names.map(|name| Job::from_str(name, false).unwrap()).collect();
         assert_eq!(listed, Job::value_variants());
