@@ -77,3 +77,70 @@ metadata: {name: oauth2-proxy, namespace: shop, labels: {kubernetes.io/service-n
 addressType: IPv4
 ports: [{name: http, port: 4180}]
 endpoints: [{addresses: [127.0.0.1]}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: cart, namespace: shop}
+spec:
+  ports: [{name: http, port: 80}]
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: cart, namespace: shop, labels: {kubernetes.io/service-name: cart}}
+addressType: IPv4
+ports: [{name: http, port: 19080}]
+endpoints: [{addresses: [127.0.10.106]}, {addresses: [127.0.10.107]}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: pages, namespace: shop}
+spec:
+  ports: [{name: http, port: 80}]
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: pages, namespace: shop, labels: {kubernetes.io/service-name: pages}}
+addressType: IPv4
+ports: [{name: http, port: 19080}]
+endpoints: [{addresses: [127.0.10.108]}]
+---
+# An application without a ready pod.
+apiVersion: v1
+kind: Service
+metadata: {name: blog, namespace: shop}
+spec:
+  ports: [{name: http, port: 80}]
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: blog, namespace: shop, labels: {kubernetes.io/service-name: blog}}
+addressType: IPv4
+ports: [{name: http, port: 19080}]
+endpoints: []
+---
+# One TLS server, which README.md starts. It has two Services, because a BackendTLSPolicy also applies to Ingresses.
+apiVersion: v1
+kind: Service
+metadata: {name: ledger, namespace: shop}
+spec:
+  ports: [{name: https, port: 443}]
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: ledger, namespace: shop, labels: {kubernetes.io/service-name: ledger}}
+addressType: IPv4
+ports: [{name: https, port: 19443}]
+endpoints: [{addresses: [127.0.0.1]}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: ledger-v2, namespace: shop}
+spec:
+  ports: [{name: https, port: 443}]
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: ledger-v2, namespace: shop, labels: {kubernetes.io/service-name: ledger-v2}}
+addressType: IPv4
+ports: [{name: https, port: 19443}]
+endpoints: [{addresses: [127.0.0.1]}]

@@ -3,29 +3,48 @@
 
 # For *.example.com and *.example.org, issued by credentials/server-ca.crt.
 apiVersion: v1
-kind: Secret
-type: kubernetes.io/tls
-metadata: {name: example-tls, namespace: shop}
-stringData:
-  tls.crt: |
-    -----BEGIN CERTIFICATE-----
-    MIIBwzCCAWmgAwIBAgIURJkf70/7QUJNDRcFUlwGLfEavmcwCgYIKoZIzj0EAwIw
-    GTEXMBUGA1UEAwwORGVtbyBzZXJ2ZXIgQ0EwIBcNMjUwMTAxMDAwMDAwWhgPMjEy
-    NTAxMDEwMDAwMDBaMBYxFDASBgNVBAMMC2V4YW1wbGUuY29tMFkwEwYHKoZIzj0C
-    AQYIKoZIzj0DAQcDQgAEgXWPVyyTKt5YlCz3pLuSc8A7Mczeuul5/dYvG6odMNbq
-    6tEZiqwewYB/6s9UPbhmeuA9AVQqJuQEiWJyVFul7qOBjzCBjDAdBgNVHQ4EFgQU
-    uSQVsKb/upUmbVdMZP/YFcLXtaowHwYDVR0jBBgwFoAUYW4z2lpfKptj2jkHTCng
-    +sHLG6wwDAYDVR0TAQH/BAIwADAnBgNVHREEIDAegg0qLmV4YW1wbGUuY29tgg0q
-    LmV4YW1wbGUub3JnMBMGA1UdJQQMMAoGCCsGAQUFBwMBMAoGCCqGSM49BAMCA0gA
-    MEUCIQDsZsR+YjAGGCB3aTbjhrK4J3kbJymOJWWlfaiL/oAuAAIgVL9CfhDHpawc
-    rIUJ0ktjbe0hroMoUlSh2LDWpEa/JoE=
-    -----END CERTIFICATE-----
-  tls.key: |
-    -----BEGIN PRIVATE KEY-----
-    MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg2HXYfZyEXhH+R688
-    pS0o/uZT6V+Ho/qiGZmY+MNtW2uhRANCAASBdY9XLJMq3liULPeku5JzwDsxzN66
-    6Xn91i8bqh0w1urq0RmKrB7BgH/qz1Q9uGZ64D0BVCom5ASJYnJUW6Xu
-    -----END PRIVATE KEY-----
+kind: List
+items:
+- apiVersion: v1
+  kind: Secret
+  type: kubernetes.io/tls
+  metadata: {name: example-tls, namespace: shop}
+  stringData: &certificate
+    tls.crt: |
+      -----BEGIN CERTIFICATE-----
+      MIIBwzCCAWmgAwIBAgIURJkf70/7QUJNDRcFUlwGLfEavmcwCgYIKoZIzj0EAwIw
+      GTEXMBUGA1UEAwwORGVtbyBzZXJ2ZXIgQ0EwIBcNMjUwMTAxMDAwMDAwWhgPMjEy
+      NTAxMDEwMDAwMDBaMBYxFDASBgNVBAMMC2V4YW1wbGUuY29tMFkwEwYHKoZIzj0C
+      AQYIKoZIzj0DAQcDQgAEgXWPVyyTKt5YlCz3pLuSc8A7Mczeuul5/dYvG6odMNbq
+      6tEZiqwewYB/6s9UPbhmeuA9AVQqJuQEiWJyVFul7qOBjzCBjDAdBgNVHQ4EFgQU
+      uSQVsKb/upUmbVdMZP/YFcLXtaowHwYDVR0jBBgwFoAUYW4z2lpfKptj2jkHTCng
+      +sHLG6wwDAYDVR0TAQH/BAIwADAnBgNVHREEIDAegg0qLmV4YW1wbGUuY29tgg0q
+      LmV4YW1wbGUub3JnMBMGA1UdJQQMMAoGCCsGAQUFBwMBMAoGCCqGSM49BAMCA0gA
+      MEUCIQDsZsR+YjAGGCB3aTbjhrK4J3kbJymOJWWlfaiL/oAuAAIgVL9CfhDHpawc
+      rIUJ0ktjbe0hroMoUlSh2LDWpEa/JoE=
+      -----END CERTIFICATE-----
+    tls.key: |
+      -----BEGIN PRIVATE KEY-----
+      MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg2HXYfZyEXhH+R688
+      pS0o/uZT6V+Ho/qiGZmY+MNtW2uhRANCAASBdY9XLJMq3liULPeku5JzwDsxzN66
+      6Xn91i8bqh0w1urq0RmKrB7BgH/qz1Q9uGZ64D0BVCom5ASJYnJUW6Xu
+      -----END PRIVATE KEY-----
+# In a cluster, cert-manager creates these for cert-manager.yaml.
+- apiVersion: v1
+  kind: Secret
+  type: kubernetes.io/tls
+  metadata: {name: news-com-tls, namespace: shop}
+  stringData: *certificate
+- apiVersion: v1
+  kind: Secret
+  type: kubernetes.io/tls
+  metadata: {name: news-org-tls, namespace: shop}
+  stringData: *certificate
+- apiVersion: v1
+  kind: Secret
+  type: kubernetes.io/tls
+  metadata: {name: wildcard-tls, namespace: scalws}
+  stringData: *certificate
 ---
 # The issuer of credentials/*.pem, for an Ingress.
 apiVersion: v1
@@ -78,3 +97,44 @@ metadata: {name: sso, namespace: shop}
 stringData:
   client-secret: demo-client-secret
   cookie-key: demo-cookie-key-of-at-least-32-bytes
+---
+# The user of basic-authentication.yaml, whose password is "wonderland".
+apiVersion: v1
+kind: Secret
+metadata: {name: staff-users, namespace: shop}
+stringData:
+  auth: alice:$2y$05$Qm9yaW5nRGVtb1NhbHQxMel.YImQusu6dylVCU6i9V5.tT6SbVj4G
+---
+# The issuer of credentials/ledger.pem, for an Ingress.
+apiVersion: v1
+kind: Secret
+metadata: {name: backend-ca, namespace: shop}
+stringData:
+  ca.crt: |
+    -----BEGIN CERTIFICATE-----
+    MIIBezCCASCgAwIBAgIUcxMyKTUS9QveOTtZjB9DRzk722gwCgYIKoZIzj0EAwIw
+    GjEYMBYGA1UEAwwPRGVtbyBiYWNrZW5kIENBMCAXDTI1MDEwMTAwMDAwMFoYDzIx
+    MjUwMTAxMDAwMDAwWjAaMRgwFgYDVQQDDA9EZW1vIGJhY2tlbmQgQ0EwWTATBgcq
+    hkjOPQIBBggqhkjOPQMBBwNCAASNkkP2LHEZNqMerxjVsNWOBYN7QH7tS+8LgPBy
+    +KwtzzMkdP4rpbvoEyUbIIis0Kt5R8J5HyLY5jEeI51e6AtAo0IwQDAPBgNVHRMB
+    Af8EBTADAQH/MA4GA1UdDwEB/wQEAwICBDAdBgNVHQ4EFgQUcvoFYrMqpjxQN3GH
+    tbP6O02GDkwwCgYIKoZIzj0EAwIDSQAwRgIhAIHzZYWBvBFO/JHkHWhlJBrqIxz8
+    YSv9j6k6RsuZUjLUAiEAhDnNCfkoEIEkBeM1T50XG6kOwsxCDnPaLVe1bTFq8fE=
+    -----END CERTIFICATE-----
+---
+# The same CA, for a BackendTLSPolicy.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: backend-ca, namespace: shop}
+data:
+  ca.crt: |
+    -----BEGIN CERTIFICATE-----
+    MIIBezCCASCgAwIBAgIUcxMyKTUS9QveOTtZjB9DRzk722gwCgYIKoZIzj0EAwIw
+    GjEYMBYGA1UEAwwPRGVtbyBiYWNrZW5kIENBMCAXDTI1MDEwMTAwMDAwMFoYDzIx
+    MjUwMTAxMDAwMDAwWjAaMRgwFgYDVQQDDA9EZW1vIGJhY2tlbmQgQ0EwWTATBgcq
+    hkjOPQIBBggqhkjOPQMBBwNCAASNkkP2LHEZNqMerxjVsNWOBYN7QH7tS+8LgPBy
+    +KwtzzMkdP4rpbvoEyUbIIis0Kt5R8J5HyLY5jEeI51e6AtAo0IwQDAPBgNVHRMB
+    Af8EBTADAQH/MA4GA1UdDwEB/wQEAwICBDAdBgNVHQ4EFgQUcvoFYrMqpjxQN3GH
+    tbP6O02GDkwwCgYIKoZIzj0EAwIDSQAwRgIhAIHzZYWBvBFO/JHkHWhlJBrqIxz8
+    YSv9j6k6RsuZUjLUAiEAhDnNCfkoEIEkBeM1T50XG6kOwsxCDnPaLVe1bTFq8fE=
+    -----END CERTIFICATE-----

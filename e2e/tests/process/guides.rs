@@ -1,15 +1,20 @@
 //! These tests serve `examples/guides`, run the commands in the `console` blocks of its guides, and compare the output.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use e2e::markdown;
 use e2e::process::{ChildGuard, Options, TIMEOUT, Up, program};
 use e2e::shop::Shop;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use serde_json::Value;
 use testkit::until;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -71,10 +76,14 @@ fn has_similar_counts(shown: &str, output: &str) -> bool {
     shown.lines().count() == output.lines().count() && shown.lines().zip(output.lines()).all(is_similar)
 }
 
+/// Returns the lines of a request head.
+fn read_head(stream: impl Read) -> Vec<String> {
+    BufReader::new(stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect()
+}
+
 /// Responds like `/oauth2/auth` of oauth2-proxy, which takes minutes to build. A nightly test uses the real one.
-fn authorize(mut stream: &TcpStream) -> std::io::Result<()> {
-    let head: Vec<_> =
-        BufReader::new(stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+fn authorize(mut stream: TcpStream) -> Result<()> {
+    let head = read_head(&stream);
     let response = if !head.first().is_some_and(|line| line.starts_with("GET /oauth2/auth ")) {
         "404 Not Found"
     } else if head.iter().any(|line| line.ends_with(&format!(": _oauth2_proxy={SESSION}"))) {
@@ -82,7 +91,33 @@ fn authorize(mut stream: &TcpStream) -> std::io::Result<()> {
     } else {
         "401 Unauthorized"
     };
-    write!(stream, "HTTP/1.1 {response}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+    Ok(write!(stream, "HTTP/1.1 {response}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")?)
+}
+
+/// Responds over TLS, in place of the `openssl s_server` of the example's README.
+fn respond_over_tls(stream: TcpStream) -> Result<()> {
+    let pem = Path::new(ROOT).join("examples/guides/credentials/ledger.pem");
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(vec![CertificateDer::from_pem_file(&pem)?], PrivateKeyDer::from_pem_file(&pem)?)?;
+
+    let mut stream = StreamOwned::new(ServerConnection::new(Arc::new(config))?, stream);
+    read_head(&mut stream);
+    stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")?;
+    Ok(stream.flush()?)
+}
+
+/// Starts a backend on a free port of 127.0.0.1, and returns the port.
+fn start_backend(respond: fn(TcpStream) -> Result<()>) -> Result<u16> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let port = listener.local_addr()?.port();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            std::thread::spawn(move || respond(stream));
+        }
+    });
+    Ok(port)
 }
 
 /// A running copy of `examples/guides`.
@@ -96,13 +131,8 @@ impl Example {
         let files = Shop::copy_of("guides")?;
         let replace = |name: &str, from: &str, to: &str| files.write(name, &files.read(name)?.replace(from, to));
 
-        let oauth2_proxy = TcpListener::bind("127.0.0.1:0")?;
-        replace("backends.yaml", "port: 4180", &format!("port: {}", oauth2_proxy.local_addr()?.port()))?;
-        std::thread::spawn(move || {
-            for stream in oauth2_proxy.incoming().flatten() {
-                std::thread::spawn(move || authorize(&stream));
-            }
-        });
+        replace("backends.yaml", "port: 4180", &format!("port: {}", start_backend(authorize)?))?;
+        replace("backends.yaml", "port: 19443", &format!("port: {}", start_backend(respond_over_tls)?))?;
         // A proxy resolves the name of an issuer at once, and a test must not send DNS queries.
         replace("single-sign-on.yaml", "https://id.example.com", "https://web.shop.svc:80")?;
 
@@ -156,9 +186,25 @@ fn quotes_its_manifests(name: &str, guide: &str) -> Result<()> {
     Ok(())
 }
 
+/// Fails unless the example's ProxyFleet has each fleet setting that the guide shows as a Helm value.
+fn shows_the_settings_of_the_fleet(guide: &str) -> Result<()> {
+    let fleet: Value =
+        serde_saphyr::from_str(&fs::read_to_string(Path::new(ROOT).join("examples/guides/fleet.yaml"))?)?;
+    for (_, text) in markdown::blocks(guide).iter().filter(|(_, text)| text.starts_with("# values.yaml")) {
+        // curl can send only from loopback addresses.
+        let values: Value = serde_saphyr::from_str(&text.replace("[10.0.", "[127.0."))?;
+        for (name, shown) in values["fleet"]["settings"].as_object().into_iter().flatten() {
+            let served = &fleet["spec"]["settings"][name];
+            ensure!(served == shown, "examples/guides/fleet.yaml sets {name} to {served}, and the guide to {shown}");
+        }
+    }
+    Ok(())
+}
+
 fn check_guide(name: &str) -> Result<()> {
     let guide = fs::read_to_string(Path::new(ROOT).join(format!("docs/guides/{name}.md")))?;
     quotes_its_manifests(name, &guide)?;
+    shows_the_settings_of_the_fleet(&guide)?;
     if Command::new("curl").arg("--version").output().is_err() {
         testkit::not_run("the requests of a guide", "missing: curl");
         return Ok(());
@@ -201,6 +247,56 @@ fn the_grpc_and_websocket_guide_shows_real_responses() -> Result<()> {
 #[test]
 fn the_client_certificate_guide_shows_real_responses() -> Result<()> {
     check_guide("client-certificates")
+}
+
+#[test]
+fn the_client_address_guide_shows_real_responses() -> Result<()> {
+    check_guide("client-address")
+}
+
+#[test]
+fn the_cert_manager_guide_shows_real_responses() -> Result<()> {
+    check_guide("cert-manager")
+}
+
+#[test]
+fn the_basic_authentication_guide_shows_real_responses() -> Result<()> {
+    check_guide("basic-authentication")
+}
+
+#[test]
+fn the_allow_list_guide_shows_real_responses() -> Result<()> {
+    check_guide("allow-lists")
+}
+
+#[test]
+fn the_cors_guide_shows_real_responses() -> Result<()> {
+    check_guide("cors")
+}
+
+#[test]
+fn the_body_size_and_timeout_guide_shows_real_responses() -> Result<()> {
+    check_guide("body-size-and-timeouts")
+}
+
+#[test]
+fn the_session_affinity_guide_shows_real_responses() -> Result<()> {
+    check_guide("session-affinity")
+}
+
+#[test]
+fn the_error_page_guide_shows_real_responses() -> Result<()> {
+    check_guide("error-pages")
+}
+
+#[test]
+fn the_backend_tls_guide_shows_real_responses() -> Result<()> {
+    check_guide("backend-tls")
+}
+
+#[test]
+fn the_request_troubleshooting_guide_shows_real_responses() -> Result<()> {
+    check_guide("troubleshoot-requests")
 }
 
 #[test]

@@ -151,9 +151,9 @@ mod nightly {
             let blocks = markdown::blocks(&guide).into_iter();
             for (_, manifest) in blocks.filter(|(language, text)| *language == "yaml" && text.contains("apiVersion:")) {
                 for mut object in serde_saphyr::from_multiple::<Value>(&manifest)? {
-                    // Flux and Envoy Gateway are not installed.
+                    // These projects are not installed. The test of cert-manager checks the objects of its guide.
                     let version = object["apiVersion"].as_str().unwrap_or_default();
-                    if version.contains("fluxcd.io") || version.contains("envoyproxy.io") {
+                    if ["fluxcd.io", "envoyproxy.io", "cert-manager.io"].iter().any(|group| version.contains(group)) {
                         continue;
                     }
                     object["metadata"]["namespace"] = "default".into();

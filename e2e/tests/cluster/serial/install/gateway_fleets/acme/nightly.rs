@@ -8,12 +8,14 @@ use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use e2e::acme::PebbleOptions;
 use e2e::cluster::{Settings, built};
+use e2e::markdown;
 use e2e::process::{ChildGuard, tail};
 use serde_json::{Value, json};
 
 use super::{Acme, Fixture};
 
 const WHAT: &str = "cert-manager on a cluster with a node";
+const GUIDE: &str = include_str!("../../../../../../../docs/guides/cert-manager.md");
 const HMAC_KEY: &str = "YW4gSE1BQyBrZXkgdGhhdCBvbmx5IHRoaXMgdGVzdCB1c2Vz";
 
 fn issuer(acme: &Acme, name: &str, http01: &Value) -> Result<Value> {
@@ -26,6 +28,17 @@ fn issuer(acme: &Acme, name: &str, http01: &Value) -> Result<Value> {
     } });
     let metadata = json!({ "name": name, "namespace": "default" });
     Ok(json!({ "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": metadata, "spec": spec }))
+}
+
+/// Fails unless the API server accepts the objects of the guide, which needs cert-manager's CRDs.
+fn validate_guide(fixture: &Fixture) -> Result<()> {
+    let create = ["create", "--dry-run=server", "--validate=strict", "--filename=-"];
+    for (language, text) in markdown::blocks(GUIDE) {
+        if language == "yaml" && text.contains("apiVersion:") {
+            fixture.release.plane.kubectl_stdin(&text, &create).context(text)?;
+        }
+    }
+    Ok(())
 }
 
 fn obtain_certificates(acme: &Acme) -> Result<()> {
@@ -67,6 +80,7 @@ fn cert_manager_solves_challenges_with_an_ingress_and_an_http_route_and_we_skip_
     let plane = &fixture.release.plane;
     // kubectl does not follow a link to a directory.
     plane.install_crds(&crds.canonicalize()?)?;
+    validate_guide(&fixture)?;
     plane.image_of_file(&solver)?;
 
     let log = tempfile::NamedTempFile::new()?;
