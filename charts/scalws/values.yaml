@@ -1,4 +1,5 @@
 # examples/ has values for AWS, GKE, AKS, bare metal and OpenShift.
+# The comment above a key is its description in README.md, which `cargo xtask docs` generates.
 
 # Replaces the release name in the names of objects and classes. Set it in a subchart.
 fullnameOverride: ""
@@ -7,8 +8,9 @@ commonLabels: {}
 
 # Settings for both images. See also controller.image and fleet.image.
 image:
+  # The registry and path prefix of the images. In a released chart, the default is the registry of the release.
   registry: localhost
-  # -- Defaults to the chart's appVersion.
+  # The tag of the images. Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
@@ -16,59 +18,64 @@ image:
 controller:
   # If false, this release installs only a fleet, which the controllers of another release serve.
   enabled: true
-  # The name and namespace of that other release.
+  # The release that has the controllers, if controller.enabled is false.
   release: {name: scalws, namespace: scalws-system}
   # Tells installations in one cluster apart; at most one may leave it empty. It becomes a suffix of the controller names in the classes.
   # A release without controllers needs the name of those that serve it (docs/guides/fleets.md#two-installations).
   name: ""
-  # One replica is the leader. The others are warm standbys.
+  # The number of controllers. One replica is the leader. The others are warm standbys.
   replicas: 3
   # `repository` replaces REGISTRY/scalws-controller, and `tag` replaces image.tag. `digest` has the form sha256:HEX.
   image: {repository: "", tag: "", digest: ""}
-  # Per replica. The memory request covers 10,000 routes, and the limit 50,000 (docs/performance.md#sizing).
+  # The resources of each replica. The memory request covers 10,000 routes, and the limit 50,000 (docs/guides/sizing.md).
   resources:
     requests: {cpu: 100m, memory: 160Mi}
     limits: {memory: 1Gi}
   # Leader election timing, as in client-go. Followers also probe the leader: they replace it at once if it has exited, and
-  # after 1.5 times retryPeriod (at least 3s) if it neither responds nor renews (docs/guides/replicas.md#failover).
+  # after 1.5 times retryPeriod (at least 3s) if it neither responds nor renews (docs/reference/failures.md).
   lease: {duration: 15s, renewDeadline: 10s, retryPeriod: 2s}
-  # Validity of a generated CA, which is rotated after half of it, and of agent certificates.
+  # The validity of a generated CA, which is rotated after half of that time. At least eight times certificateLifetime.
   caLifetime: 8760h
   certificateLifetime: 24h
   # Namespaces to watch in addition to the release namespace; include those of other fleets. Empty means all namespaces.
   # They must exist, and the controllers get no access to other namespaces.
   watchNamespaces: []
-  # Label selectors, such as `scalws.io/use=true`. Other Secrets and ConfigMaps count as missing. RBAC cannot enforce this.
+  # A label selector for Secrets, such as `scalws.io/use=true`. Other Secrets count as missing. RBAC cannot enforce this.
   secretSelector: ""
+  # Like secretSelector, for ConfigMaps.
   configMapSelector: ""
-  # The two inputs. One that is switched off gets no watches, RBAC rules or class.
+  # Serve Ingresses. If false, there are no watches, RBAC rules or class for them.
   ingress: true
-  # The chart never installs the Gateway API CRDs. The controllers pick them up when they appear.
+  # Like `ingress`, for the Gateway API. The chart never installs its CRDs. The controllers pick them up when they appear.
   gatewayAPI: true
   # Serve a read-only status page, reachable by forwarding port 9446 of a controller (docs/guides/monitoring.md).
   statusPage: false
-  # Events per second. Status writes start at this rate and rise to 20 times as much. Serving waits for neither.
+  # The number of Events that are written per second. Status writes start at this rate and rise to 20 times as much.
+  # Objects are served without waiting for these writes.
   statusWritesPerSecond: 50
-  # error, warn, info or debug, or a filter such as `info,controller=debug`. Empty means info.
+  # The log level: error, warn, info or debug, or a filter such as `info,controller=debug`. Empty means info.
   logLevel: ""
   # Annotations of the Deployment.
   annotations: {}
-  # By default, a new replica is ready before an old one terminates.
+  # The update strategy of the Deployment. By default, a new replica is ready before an old one terminates.
   updateStrategy: {}
-  # Takes minAvailable or maxUnavailable, which defaults to 1, and unhealthyPodEvictionPolicy.
+  # The PodDisruptionBudget. It takes minAvailable or maxUnavailable, which defaults to 1, and unhealthyPodEvictionPolicy.
   podDisruptionBudget: {enabled: true}
+  # Annotations of the pods.
   podAnnotations: {}
+  # Labels of the pods, other than those that the chart sets.
   podLabels: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
-  # Without any, the scheduler spreads the pods of each revision over nodes and zones, even if nodes have no zone label.
+  # Without constraints, the scheduler spreads the pods of each revision over nodes and zones, even if nodes have no zone label.
   # A constraint without a labelSelector selects these pods.
   topologySpreadConstraints: []
   priorityClassName: ""
   dnsPolicy: ""
   dnsConfig: {}
-  # These satisfy the restricted Pod Security Standard. The images run as user 65532 unless the platform assigns another.
+  # The security context of the pods. With that of the containers, it satisfies the restricted Pod Security Standard.
+  # The images run as user 65532 unless the platform assigns another.
   podSecurityContext:
     runAsNonRoot: true
     seccompProfile: {type: RuntimeDefault}
@@ -76,24 +83,25 @@ controller:
     allowPrivilegeEscalation: false
     capabilities: {drop: [ALL]}
     readOnlyRootFilesystem: true
-  # A replica is ready to take over once it has listed every kind.
+  # The readiness probe. A replica is ready to take over once it has listed every kind.
   readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5}
   livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6}
   startupProbe: {}
-  # Additions to the controller container (docs/reference/cli.md) and to the pod.
+  # Additional arguments of the controller (docs/reference/cli.md).
   extraArgs: []
   extraEnv: []
   extraVolumeMounts: []
   extraVolumes: []
   extraContainers: []
+  # Additional init containers.
   extraInitContainers: []
 
 # The fleet that this chart installs: a ProxyFleet, its workload, its IngressClass and its GatewayClass.
 fleet:
   name: default
-  # Deployment or DaemonSet.
+  # The kind of the workload: Deployment or DaemonSet.
   kind: Deployment
-  # Ignored for a DaemonSet.
+  # The number of proxies. Ignored for a DaemonSet.
   replicas: 2
   # Like controller.image, for scalws-proxy.
   image: {repository: "", tag: "", digest: ""}
@@ -101,20 +109,23 @@ fleet:
   ports: {http: 80, https: 443}
   # Use the node's network. Ports below 1024 then need a privilege, and ports 9446 and 9447 are open on the node (examples/bare-metal.yaml).
   hostNetwork: false
-  # Forward these ports of the node to `ports`, which needs no privilege. It does not cover extraPorts.
+  # Forward ports of the node to fleet.ports, which needs no privilege. It does not cover extraPorts.
   hostPort:
+    # Use hostPort.
     enabled: false
+    # The ports of the node.
     ports: {http: 80, https: 443}
   # More ports for the listeners of Gateways, such as {port: 8443, protocol: HTTPS}. The protocols are HTTP, HTTPS, TLS, TCP and UDP.
   # `port` is that of the Service and the listener; `containerPort` defaults to it, and `nodePort` is optional. Adding or removing one restarts no pod.
   extraPorts: []
   gatewayClass:
-    # -- Defaults to the name of the release.
+    # The name of the class. Defaults to the name of the release.
     name: ""
-    # true, false, or auto: only if the cluster has the Gateway API CRDs. `helm template` cannot detect them, so it needs true.
+    # Whether to create the class: true, false or auto. auto creates it only if the cluster has the Gateway API CRDs.
+    # `helm template` cannot detect the CRDs, so it needs true.
     create: auto
   ingressClass:
-    # -- Defaults to the name of the release.
+    # The name of the class. Defaults to the name of the release.
     name: ""
     # Make this the default IngressClass.
     default: false
@@ -123,15 +134,17 @@ fleet:
   settings: {}
   # The Service that exposes the proxies.
   service:
+    # LoadBalancer, NodePort or ClusterIP.
     type: LoadBalancer
-    # Local preserves the client IP address.
+    # Local or Cluster. With Cluster, a node replaces the client's address (docs/guides/client-address.md).
     externalTrafficPolicy: Local
+    # Annotations of the Service, which configure the load balancer.
     annotations: {}
     labels: {}
     ports: {http: 80, https: 443}
-    # Set https to http if the load balancer terminates TLS.
+    # The container ports that the Service sends to. Set https to http if the load balancer terminates TLS.
     targetPorts: {http: http, https: https}
-    # Such as {http: 30080, https: 30443}.
+    # Fixed node ports, such as {http: 30080, https: 30443}.
     nodePorts: {}
     externalIPs: []
     ipFamilyPolicy: ""
@@ -139,10 +152,12 @@ fleet:
     loadBalancerClass: ""
     loadBalancerIP: ""
     loadBalancerSourceRanges: []
-    # A second Service, NAME-internal, for the same proxies and routes. It takes the keys above, and inherits the type, traffic policy,
+    # A second Service, NAME-internal, for the same proxies and routes. It takes the keys of fleet.service, and inherits the type, traffic policy,
     # IP families, ports and target ports. Its address is not published in any status.
     internal:
+      # Create the second Service.
       enabled: false
+      # Annotations of the second Service.
       annotations: {}
   # IP addresses or DNS names to publish in Ingress and Gateway status instead of those of the Service.
   addresses: []
@@ -157,14 +172,15 @@ fleet:
   serviceFallback: true
   # Valkey or Redis for RoutePolicies with limits.fleetWide (docs/guides/rate-limits.md). The proxies of Gateways do not get it.
   rateLimitStore:
-    # rediss://[USER@]HOST[:PORT][/DATABASE], or redis:// without TLS. If it is empty, each proxy counts alone.
+    # `rediss://[USER@]HOST[:PORT][/DATABASE]`, or `redis://` without TLS. If the URL is empty, each proxy counts alone.
     url: ""
-    # Secrets in the release namespace. Without `ca`, the system's roots are trusted.
+    # A Secret in the release namespace with the password.
     password: {secretName: "", key: password}
+    # A Secret in the release namespace with the CA certificates. Without it, the system's roots are trusted.
     ca: {secretName: "", key: ca.crt}
     # How long a request waits for the store.
     timeoutMilliseconds: 5
-  # The memory requests cover 10,000 routes, and the limits 50,000 (docs/performance.md#sizing). Traffic may use about 60 % of the
+  # The memory requests cover 10,000 routes, and the limits 50,000 (docs/guides/sizing.md). Traffic may use about 60 % of the
   # limit of scalwsd (docs/reference/overload.md). The limit of the agent includes volumeSize.
   resources:
     scalwsd:
@@ -177,49 +193,55 @@ fleet:
     enabled: false
     minReplicas: 2
     maxReplicas: 10
-    # 0 omits a target.
     targetCPUUtilizationPercentage: 70
     targetMemoryUtilizationPercentage: 0
-    # More entries of spec.metrics, and spec.behavior, of the HorizontalPodAutoscaler.
     metrics: []
     behavior: {}
   rollout:
     # Immediate, or Canary to try each change to settings on a few proxies first and roll it back if their clients fail.
     strategy: Immediate
-  # With Canary, a change to settings skips its trial if this gets a new value in the same upgrade, or is "always".
+  # With Canary, a change to settings skips its trial if `promote` gets a new value in the same upgrade, or is "always".
   promote: ""
   # Annotations of the workload.
   annotations: {}
-  # By default, a new proxy is ready before an old one terminates. With a DaemonSet or the node's ports, the old one terminates first.
+  # The update strategy of the workload. By default, a new proxy is ready before an old one terminates.
+  # With a DaemonSet or the node's ports, the old one terminates first.
   updateStrategy: {}
   minReadySeconds: 0
-  # The remaining values are like those of `controller`. Those of a container apply to scalwsd; logLevel and containerSecurityContext
-  # apply to the agent too.
+  # Like controller.podDisruptionBudget.
   podDisruptionBudget: {enabled: true}
+  # Like controller.logLevel, for scalwsd and the agent.
   logLevel: ""
+  # Annotations of the pods.
   podAnnotations: {}
+  # Labels of the pods, other than those that the chart sets.
   podLabels: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  # Like controller.topologySpreadConstraints.
   topologySpreadConstraints: []
   priorityClassName: ""
-  # With hostNetwork, this defaults to ClusterFirstWithHostNet.
+  # The DNS policy of the pods. With hostNetwork, it defaults to ClusterFirstWithHostNet.
   dnsPolicy: ""
   dnsConfig: {}
-  # Without hostNetwork, `sysctls` defaults to net.ipv4.ip_unprivileged_port_start=0. Keep that entry if you set it.
+  # The security context of the pods. Without hostNetwork, `sysctls` defaults to net.ipv4.ip_unprivileged_port_start=0.
+  # Keep that entry if you set `sysctls`.
   podSecurityContext:
     runAsNonRoot: true
     seccompProfile: {type: RuntimeDefault}
+  # The security context of scalwsd and the agent.
   containerSecurityContext:
     allowPrivilegeEscalation: false
     capabilities: {drop: [ALL]}
     readOnlyRootFilesystem: true
-  # Ready once the proxy has its first configuration and endpoints, and listens. Lagging or losing the agent or the controller never makes it unready.
+  # The readiness probe of scalwsd. A proxy is ready once it has its first configuration and endpoints, and listens.
+  # Lagging or losing the agent or the controller never makes it unready.
   # On a busy node, the kubelet itself can take more than the default timeout of a second.
   # Kubernetes marks a terminating pod as not ready by itself. With /readyz, kube-proxy would also drop the traffic that still reaches its node.
   readinessProbe: {httpGet: {path: /servingz, port: 9447}, periodSeconds: 1, timeoutSeconds: 2, failureThreshold: 2}
-  # The supervisor restarts a hung worker itself, so this covers the supervisor. A hung process cannot drain, hence the short grace period.
+  # The liveness probe of scalwsd. The supervisor restarts a hung worker itself, so this probe covers the supervisor.
+  # A hung process cannot drain, hence the short grace period.
   livenessProbe:
     httpGet: {path: /healthz, port: 9447}
     initialDelaySeconds: 4
@@ -227,15 +249,20 @@ fleet:
     timeoutSeconds: 2
     failureThreshold: 4
     terminationGracePeriodSeconds: 1
+  # The startup probe of scalwsd.
   startupProbe: {}
+  # Additional arguments of scalwsd (docs/reference/cli.md).
   extraArgs: []
+  # Additional environment variables of scalwsd.
   extraEnv: []
+  # Additional volume mounts of scalwsd.
   extraVolumeMounts: []
   extraVolumes: []
   extraContainers: []
+  # Additional init containers.
   extraInitContainers: []
   agent:
-    # A pod is unready while any container is down, so the agent restarts itself and this is the last resort.
+    # A pod is unready while any container is down, so the agent restarts itself and this probe is the last resort.
     livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, failureThreshold: 6, terminationGracePeriodSeconds: 1}
     extraArgs: []
     extraEnv: []
@@ -246,7 +273,7 @@ fleet:
 gatewayFleets:
   # Lets the controllers create workloads, within the bounds of an admission policy. Requires the Gateway API CRDs.
   enabled: false
-  # -- Defaults to RELEASE-per-gateway.
+  # The name of the class. Defaults to RELEASE-per-gateway.
   className: ""
   # The namespaces in which the controllers may create workloads. They must exist. Empty means all watched namespaces.
   namespaces: []
@@ -263,16 +290,20 @@ gatewayFleets:
     behavior: {}
   # Replaces pod values of `fleet` key by key, without merging. For example, `extraVolumes: []` removes the volumes.
   pod: {}
-  # Like those of `fleet`, which are not inherited. Each Gateway always has a budget.
+  # Like fleet.updateStrategy, which is not inherited.
   updateStrategy: {}
+  # Like fleet.podDisruptionBudget, which is not inherited. Each Gateway always has a budget.
   podDisruptionBudget: {}
   # The Service of each Gateway. It also takes labels, loadBalancerClass, loadBalancerSourceRanges, ipFamilyPolicy and ipFamilies.
   service:
+    # LoadBalancer, NodePort or ClusterIP.
     type: LoadBalancer
+    # Like fleet.service.externalTrafficPolicy.
     externalTrafficPolicy: Local
     annotations: {}
     # A second Service for each Gateway, like fleet.service.internal. It takes the keys of the first, and nothing from the Gateway but its ports.
     internal:
+      # Create the second Service.
       enabled: false
       annotations: {}
   # What the owner of a Gateway may ask for. `gateways` and `gatewaysPerNamespace` limit the number of Gateways.
@@ -283,8 +314,10 @@ gatewayFleets:
     serviceTypes: []
     # Networks in CIDR notation for spec.addresses.
     addresses: []
-    # Keys for spec.infrastructure; a trailing * matches any suffix. They can select network policies and cloud identities.
+    # The keys allowed in spec.infrastructure.labels; a trailing `*` matches any suffix. Labels can select network policies
+    # and cloud identities.
     labels: []
+    # Like `labels`, for spec.infrastructure.annotations.
     annotations: []
   # Proxy settings in the format of fleet.settings, which these proxies do not inherit.
   settings: {}
@@ -298,20 +331,22 @@ acme:
   contact: ""
   # Accept the CA's terms of service. Required with `directory`.
   acceptTerms: false
-  # PEM certificates to trust for the connection to a private CA, instead of the system's roots: --set-file acme.caBundle=ca.pem
+  # PEM certificates to trust for the connection to a private CA, instead of the system's roots: `--set-file acme.caBundle=ca.pem`
   caBundle: ""
   # External account binding. The base64url HMAC key is in an existing Secret in the release namespace, and is read at startup.
   externalAccount: {keyId: "", secretName: "", secretKey: secret}
+
   # The domain suffixes that each namespace may order. Without entries, every namespace may order; with any, an unlisted one may not.
   # There is no default, because Helm can drop `shop: null` when it merges maps, and that would allow everything.
   # domains:
   #   shop: [shop.example.com, example.org]
   #   platform: ["*"]
+
   # New orders per namespace. Renewals do not count.
   ordersPerHour: 50
-  # -- Defaults to RELEASE-NAMESPACE-acme. It holds the keys of all accounts and certificates, and must hold nothing else.
+  # The namespace for the keys of all accounts and certificates, which must hold nothing else. Defaults to RELEASE-NAMESPACE-acme.
   namespace: ""
-  # Create that namespace. `helm uninstall` keeps it.
+  # Create acme.namespace. `helm uninstall` keeps it.
   createNamespace: true
 
 # The validating webhook, which refuses invalid Ingresses and fleets at `kubectl apply` (docs/guides/webhook.md).
@@ -337,45 +372,48 @@ tenantAPI:
 userRoles:
   enabled: true
 
-# OpenTelemetry tracing, as the OTEL_* variables of controllers and proxies (docs/guides/tracing.md). Proxies trace the routes that
+# OpenTelemetry tracing, as the `OTEL_*` variables of controllers and proxies (docs/guides/tracing.md). Proxies trace the routes that
 # fleet.settings.tracing.enabled or an annotation selects. With `headers` or `clientCertificate`, the proxies of Gateways get none of this.
 tracing:
   # The collector, such as https://otel-collector.monitoring:4318. Empty disables tracing.
   endpoint: ""
   # http/protobuf (usually port 4318) or grpc (4317).
   protocol: http/protobuf
-  # A value of OTEL_TRACES_SAMPLER, and the ratio for the traceidratio samplers.
+  # A value of OTEL_TRACES_SAMPLER.
   sampler: parentbased_traceidratio
+  # The ratio for the traceidratio samplers, from 0 to 1.
   sampleRatio: 0.1
-  # -- The service.name of the proxies. Defaults to scalws-proxy.
+  # The service.name of the proxies. Defaults to scalws-proxy.
   serviceName: ""
   resourceAttributes: {}
-  # The following objects must be in the namespace of each pod. CA certificates to trust instead of the system's roots:
+  # CA certificates to trust instead of the system's roots. The Secret or ConfigMap must be in the namespace of each pod.
   ca: {secretName: "", configMapName: "", key: ca.crt}
-  # A Secret of type kubernetes.io/tls, for mutual TLS.
+  # A Secret of type kubernetes.io/tls in the namespace of each pod, for mutual TLS.
   clientCertificate: {secretName: ""}
-  # A Secret with request headers as NAME=VALUE,NAME=VALUE. It is read at startup.
+  # A Secret in the namespace of each pod, with request headers as NAME=VALUE,NAME=VALUE. It is read at startup.
   headers: {secretName: "", key: headers}
 
 # NetworkPolicies for controllers and proxies. Disable them if the network plugin does not support them.
 networkPolicies:
   enabled: true
-  # The peers (NetworkPolicyPeer) that may reach the proxies' listeners, all metrics ports, and the controllers' ports for agents.
-  # Empty means any. Proxies with hostNetwork connect from the addresses of their nodes.
+  # The peers (NetworkPolicyPeer) that may reach the proxies' listeners. Empty means any.
   clientsFrom: []
-  # Metrics name the routes of all namespaces. Set this to the namespace of your Prometheus.
+  # The peers that may reach the metrics ports. Empty means any. Metrics name the routes of all namespaces, so set this to
+  # the namespace of your Prometheus.
   metricsFrom:
   - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
+  # The peers that may reach the controllers' ports for agents. Empty means any. Proxies with hostNetwork connect from
+  # the addresses of their nodes.
   agentsFrom: []
 
 # ServiceMonitor and PodMonitor. Requires the Prometheus Operator CRDs.
 serviceMonitor:
   enabled: false
-  # Keep it below 30s, or ScalwsProxyStuck can fire on the last sample of a deleted controller pod.
+  # The scrape interval. Keep it below 30s, or ScalwsProxyStuck can fire on the last sample of a deleted controller pod.
   interval: 15s
   scrapeTimeout: ""
   labels: {}
-  # For every monitor, after the chart's own relabelings.
+  # Target relabelings for every monitor, after the chart's own relabelings.
   relabelings: []
   metricRelabelings: []
   # Namespaces whose Gateways with their own proxies may export the series of routes in other namespaces.
@@ -393,6 +431,6 @@ prometheusRule:
 # The dashboards in monitoring/ as a ConfigMap for the Grafana sidecar.
 grafanaDashboard:
   enabled: false
-  # -- Defaults to the release namespace.
+  # The namespace of the ConfigMap. Defaults to the release namespace.
   namespace: ""
   labels: {grafana_dashboard: "1"}

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::test::discovery;
 use crate::test::runner::Runner;
-use crate::{binaries, command, log_events, repository};
+use crate::{binaries, command, helm_values, log_events, repository};
 
 /// The page about command lines.
 const CLI_PAGE: &str = "docs/reference/cli.md";
@@ -17,6 +17,10 @@ const CLI_PAGE: &str = "docs/reference/cli.md";
 const DEFINITION: &str = "charts/scalws-crds/templates/proxyfleets.yaml";
 /// The page about log events.
 const LOGS_PAGE: &str = "docs/reference/logs.md";
+/// The page about the chart's values.
+const VALUES_PAGE: &str = "docs/reference/helm-values.md";
+/// The same tables, for `helm show readme`.
+const CHART_README: &str = "charts/scalws/README.md";
 /// The introduction of the CLI reference.
 const CLI_HEAD: &str = "\
 # Command-line reference
@@ -113,6 +117,8 @@ fn pages() -> Result<Vec<(PathBuf, String)>> {
     Ok(vec![
         (CLI_PAGE.into(), cli_page),
         (LOGS_PAGE.into(), log_events::page()?),
+        (VALUES_PAGE.into(), helm_values::reference_page()?),
+        (CHART_README.into(), helm_values::chart_readme()?),
         (DEFINITION.into(), command::output(crds)?),
     ])
 }

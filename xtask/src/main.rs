@@ -10,6 +10,7 @@ mod conformance;
 mod deny;
 mod docs;
 mod fuzz;
+mod helm_values;
 mod log_events;
 mod markdown;
 mod mutants;
