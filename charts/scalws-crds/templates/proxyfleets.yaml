@@ -114,13 +114,6 @@ spec:
                 - port
                 - protocol
                 x-kubernetes-list-type: map
-              ingress:
-                description: Not valid any more.
-                type: object
-                x-kubernetes-preserve-unknown-fields: true
-                x-kubernetes-validations:
-                - message: was renamed to settings
-                  rule: "false"
               listeners:
                 description: "The ports that the proxies listen on: one HTTP and one HTTPS. Defaults to 80 and 443."
                 items:
@@ -185,12 +178,6 @@ spec:
               settings:
                 description: Settings for all Ingresses and routes of the fleet.
                 properties:
-                  accessLog:
-                    description: Not valid any more.
-                    type: string
-                    x-kubernetes-validations:
-                    - message: was renamed to accessLogFormat
-                      rule: "false"
                   accessLogFormat:
                     description: The access log format (`log-format-upstream`, `disable-access-log`).
                     enum:
@@ -198,12 +185,6 @@ spec:
                     - IngressNginx
                     - None
                     type: string
-                  annotationsPrefix:
-                    description: Not valid any more.
-                    type: string
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.annotationsPrefix
-                      rule: "false"
                   backends:
                     description: Settings for connections to backends.
                     properties:
@@ -229,14 +210,6 @@ spec:
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
-                  blockedSources:
-                    description: Not valid any more.
-                    items:
-                      x-kubernetes-int-or-string: true
-                    type: array
-                    x-kubernetes-validations:
-                    - message: was renamed to blockedSourceRanges
-                      rule: "false"
                   blockedUserAgents:
                     description: >-
                       Requests whose User-Agent contains a match of one of these regexes get 403
@@ -250,12 +223,6 @@ spec:
                   clients:
                     description: Timeouts and limits for clients.
                     properties:
-                      bodyTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to bodyTimeoutSeconds
-                          rule: "false"
                       bodyTimeoutSeconds:
                         description: >-
                           The timeout between two reads of a request body that is being buffered, in
@@ -264,12 +231,6 @@ spec:
                         maximum: 86400
                         minimum: 1
                         type: integer
-                      headerTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to headerTimeoutSeconds
-                          rule: "false"
                       headerTimeoutSeconds:
                         description: >-
                           The timeout for reading an HTTP/1 request head, in seconds
@@ -278,12 +239,6 @@ spec:
                         maximum: 86400
                         minimum: 1
                         type: integer
-                      keepAliveTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to keepAliveTimeoutSeconds
-                          rule: "false"
                       keepAliveTimeoutSeconds:
                         description: >-
                           How long a connection may wait for its next request, in seconds. Set it above
@@ -300,36 +255,18 @@ spec:
                         maximum: 524288
                         minimum: 1024
                         type: integer
-                      sendTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to sendTimeoutSeconds
-                          rule: "false"
                       sendTimeoutSeconds:
                         description: How long a client may accept nothing of a response, in seconds.
                         format: int32
                         maximum: 86400
                         minimum: 1
                         type: integer
-                      streamIdleTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to streamIdleTimeoutSeconds
-                          rule: "false"
                       streamIdleTimeoutSeconds:
                         description: How long a TCP or TLS stream may carry no data, in seconds.
                         format: int32
                         maximum: 86400
                         minimum: 1
                         type: integer
-                      udpIdleTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to udpIdleTimeoutSeconds
-                          rule: "false"
                       udpIdleTimeoutSeconds:
                         description: How long a UDP flow may carry no datagram, in seconds.
                         format: int32
@@ -394,12 +331,6 @@ spec:
                         maximum: 65535
                         minimum: 1
                         type: integer
-                      service:
-                        description: Not valid any more.
-                        type: string
-                        x-kubernetes-validations:
-                        - message: was renamed to serviceName
-                          rule: "false"
                       serviceName:
                         description: The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
                         maxLength: 63
@@ -420,13 +351,6 @@ spec:
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
-                  defaults:
-                    description: Not valid any more.
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.defaults
-                      rule: "false"
                   forwarded:
                     description: Trusted proxies in front of the fleet.
                     properties:
@@ -494,12 +418,6 @@ spec:
                               !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
                         maxItems: 64
                         type: array
-                      signin:
-                        description: Not valid any more.
-                        type: string
-                        x-kubernetes-validations:
-                        - message: was renamed to signinURL
-                          rule: "false"
                       signinRedirectParam:
                         description: >-
                           The query parameter that carries the original URL
@@ -584,12 +502,6 @@ spec:
                       includeSubdomains:
                         description: Add the includeSubDomains directive (`hsts-include-subdomains`).
                         type: boolean
-                      maxAge:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to maxAgeSeconds
-                          rule: "false"
                       maxAgeSeconds:
                         description: The max-age directive, in seconds (`hsts-max-age`).
                         format: int32
@@ -611,14 +523,6 @@ spec:
                       defaults:
                         description: Defaults for the annotations of the same name.
                         properties:
-                          allowlistSourceRange:
-                            description: Not valid any more.
-                            items:
-                              x-kubernetes-int-or-string: true
-                            type: array
-                            x-kubernetes-validations:
-                            - message: was renamed to spec.settings.defaultAllowSourceRanges
-                              rule: "false"
                           customHTTPErrors:
                             description: >-
                               Statuses for which the default backend serves an error page
@@ -630,64 +534,18 @@ spec:
                               type: integer
                             maxItems: 200
                             type: array
-                          customHttpErrors:
-                            description: Not valid any more.
-                            items:
-                              x-kubernetes-int-or-string: true
-                            type: array
-                            x-kubernetes-validations:
-                            - message: was renamed to customHTTPErrors
-                              rule: "false"
-                          denylistSourceRange:
-                            description: Not valid any more.
-                            items:
-                              x-kubernetes-int-or-string: true
-                            type: array
-                            x-kubernetes-validations:
-                            - message: was renamed to spec.settings.defaultDenySourceRanges
-                              rule: "false"
-                          enableOpentelemetry:
-                            description: Not valid any more.
-                            type: boolean
-                            x-kubernetes-validations:
-                            - message: was renamed to spec.settings.tracing.enabled
-                              rule: "false"
                           forceSSLRedirect:
                             description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
                             type: boolean
-                          forceSslRedirect:
-                            description: Not valid any more.
-                            type: boolean
-                            x-kubernetes-validations:
-                            - message: was renamed to forceSSLRedirect
-                              rule: "false"
-                          opentelemetryTrustIncomingSpan:
-                            description: Not valid any more.
-                            type: boolean
-                            x-kubernetes-validations:
-                            - message: was renamed to spec.settings.tracing.trustIncomingSpan
-                              rule: "false"
                           preserveTrailingSlash:
                             description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
                             type: boolean
-                          proxyBodySize:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyBodySizeBytes
-                              rule: "false"
                           proxyBodySizeBytes:
                             description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
                             format: int64
                             maximum: 1125899906842624
                             minimum: 0
                             type: integer
-                          proxyBufferSize:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyBufferSizeBytes
-                              rule: "false"
                           proxyBufferSizeBytes:
                             description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
                             format: int32
@@ -697,12 +555,6 @@ spec:
                           proxyBuffering:
                             description: Buffer the response for a slow client (`proxy-buffering`).
                             type: boolean
-                          proxyConnectTimeout:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyConnectTimeoutSeconds
-                              rule: "false"
                           proxyConnectTimeoutSeconds:
                             description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
                             format: int32
@@ -729,12 +581,6 @@ spec:
                             maxItems: 12
                             minItems: 1
                             type: array
-                          proxyNextUpstreamTimeout:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyNextUpstreamTimeoutSeconds
-                              rule: "false"
                           proxyNextUpstreamTimeoutSeconds:
                             description: >-
                               The deadline for starting a retry, in seconds; 0 means unlimited
@@ -749,12 +595,6 @@ spec:
                             maximum: 2147483647
                             minimum: 0
                             type: integer
-                          proxyReadTimeout:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyReadTimeoutSeconds
-                              rule: "false"
                           proxyReadTimeoutSeconds:
                             description: >-
                               The timeout between two reads from the backend, in seconds
@@ -768,12 +608,6 @@ spec:
                               Buffer the request body before selecting an endpoint
                               (`proxy-request-buffering`).
                             type: boolean
-                          proxySendTimeout:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxySendTimeoutSeconds
-                              rule: "false"
                           proxySendTimeoutSeconds:
                             description: >-
                               The timeout between two writes to the backend, in seconds
@@ -825,12 +659,6 @@ spec:
                         minimum: 0
                         type: integer
                     type: object
-                  limitStatus:
-                    description: Not valid any more.
-                    type: integer
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.limitStatusCode
-                      rule: "false"
                   noAuthPaths:
                     description: >-
                       Paths at or below these skip authentication; for the default path, only GET and
@@ -841,22 +669,6 @@ spec:
                       type: string
                     maxItems: 64
                     type: array
-                  noRedirectPaths:
-                    description: Not valid any more.
-                    items:
-                      x-kubernetes-int-or-string: true
-                    type: array
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.noRedirectPaths
-                      rule: "false"
-                  proxyProtocol:
-                    description: Not valid any more.
-                    items:
-                      x-kubernetes-int-or-string: true
-                    type: array
-                    x-kubernetes-validations:
-                    - message: was renamed to proxyProtocolSourceRanges
-                      rule: "false"
                   proxyProtocolSourceRanges:
                     description: >-
                       Peers that must send a PROXY protocol header; it is not accepted from others
@@ -889,12 +701,6 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
-                  redirectCode:
-                    description: Not valid any more.
-                    type: integer
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.redirectStatusCode
-                      rule: "false"
                   tenancy:
                     description: Permissions and limits of namespaces.
                     properties:
@@ -1342,13 +1148,6 @@ spec:
                   scaleTargetRef. If unset, there is none.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
-              ingress:
-                description: Not valid any more.
-                type: object
-                x-kubernetes-preserve-unknown-fields: true
-                x-kubernetes-validations:
-                - message: was renamed to settings
-                  rule: "false"
               internalService:
                 description: >-
                   A second Service for the same proxies, whose address is not published. It
@@ -1562,12 +1361,6 @@ spec:
                   Settings of the proxies, as in a ProxyFleet. Those that concern only Ingresses
                   have no effect.
                 properties:
-                  accessLog:
-                    description: Not valid any more.
-                    type: string
-                    x-kubernetes-validations:
-                    - message: was renamed to accessLogFormat
-                      rule: "false"
                   accessLogFormat:
                     description: The access log format (`log-format-upstream`, `disable-access-log`).
                     enum:
@@ -1575,12 +1368,6 @@ spec:
                     - IngressNginx
                     - None
                     type: string
-                  annotationsPrefix:
-                    description: Not valid any more.
-                    type: string
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.annotationsPrefix
-                      rule: "false"
                   backends:
                     description: Settings for connections to backends.
                     properties:
@@ -1606,14 +1393,6 @@ spec:
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
-                  blockedSources:
-                    description: Not valid any more.
-                    items:
-                      x-kubernetes-int-or-string: true
-                    type: array
-                    x-kubernetes-validations:
-                    - message: was renamed to blockedSourceRanges
-                      rule: "false"
                   blockedUserAgents:
                     description: >-
                       Requests whose User-Agent contains a match of one of these regexes get 403
@@ -1627,12 +1406,6 @@ spec:
                   clients:
                     description: Timeouts and limits for clients.
                     properties:
-                      bodyTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to bodyTimeoutSeconds
-                          rule: "false"
                       bodyTimeoutSeconds:
                         description: >-
                           The timeout between two reads of a request body that is being buffered, in
@@ -1641,12 +1414,6 @@ spec:
                         maximum: 86400
                         minimum: 1
                         type: integer
-                      headerTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to headerTimeoutSeconds
-                          rule: "false"
                       headerTimeoutSeconds:
                         description: >-
                           The timeout for reading an HTTP/1 request head, in seconds
@@ -1655,12 +1422,6 @@ spec:
                         maximum: 86400
                         minimum: 1
                         type: integer
-                      keepAliveTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to keepAliveTimeoutSeconds
-                          rule: "false"
                       keepAliveTimeoutSeconds:
                         description: >-
                           How long a connection may wait for its next request, in seconds. Set it above
@@ -1677,36 +1438,18 @@ spec:
                         maximum: 524288
                         minimum: 1024
                         type: integer
-                      sendTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to sendTimeoutSeconds
-                          rule: "false"
                       sendTimeoutSeconds:
                         description: How long a client may accept nothing of a response, in seconds.
                         format: int32
                         maximum: 86400
                         minimum: 1
                         type: integer
-                      streamIdleTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to streamIdleTimeoutSeconds
-                          rule: "false"
                       streamIdleTimeoutSeconds:
                         description: How long a TCP or TLS stream may carry no data, in seconds.
                         format: int32
                         maximum: 86400
                         minimum: 1
                         type: integer
-                      udpIdleTimeout:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to udpIdleTimeoutSeconds
-                          rule: "false"
                       udpIdleTimeoutSeconds:
                         description: How long a UDP flow may carry no datagram, in seconds.
                         format: int32
@@ -1771,12 +1514,6 @@ spec:
                         maximum: 65535
                         minimum: 1
                         type: integer
-                      service:
-                        description: Not valid any more.
-                        type: string
-                        x-kubernetes-validations:
-                        - message: was renamed to serviceName
-                          rule: "false"
                       serviceName:
                         description: The Service, in the namespace of the ProxyFleet (`--default-backend-service`).
                         maxLength: 63
@@ -1797,13 +1534,6 @@ spec:
                         rule: isCIDR(self) || isIP(self)
                     maxItems: 4096
                     type: array
-                  defaults:
-                    description: Not valid any more.
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.defaults
-                      rule: "false"
                   forwarded:
                     description: Trusted proxies in front of the fleet.
                     properties:
@@ -1871,12 +1601,6 @@ spec:
                               !self.matches('^(?i)(connection|content-length|expect|host|keep-alive|proxy-connection|te|trailer|transfer-encoding|upgrade|http2-settings)$')
                         maxItems: 64
                         type: array
-                      signin:
-                        description: Not valid any more.
-                        type: string
-                        x-kubernetes-validations:
-                        - message: was renamed to signinURL
-                          rule: "false"
                       signinRedirectParam:
                         description: >-
                           The query parameter that carries the original URL
@@ -1961,12 +1685,6 @@ spec:
                       includeSubdomains:
                         description: Add the includeSubDomains directive (`hsts-include-subdomains`).
                         type: boolean
-                      maxAge:
-                        description: Not valid any more.
-                        type: integer
-                        x-kubernetes-validations:
-                        - message: was renamed to maxAgeSeconds
-                          rule: "false"
                       maxAgeSeconds:
                         description: The max-age directive, in seconds (`hsts-max-age`).
                         format: int32
@@ -1988,14 +1706,6 @@ spec:
                       defaults:
                         description: Defaults for the annotations of the same name.
                         properties:
-                          allowlistSourceRange:
-                            description: Not valid any more.
-                            items:
-                              x-kubernetes-int-or-string: true
-                            type: array
-                            x-kubernetes-validations:
-                            - message: was renamed to spec.settings.defaultAllowSourceRanges
-                              rule: "false"
                           customHTTPErrors:
                             description: >-
                               Statuses for which the default backend serves an error page
@@ -2007,64 +1717,18 @@ spec:
                               type: integer
                             maxItems: 200
                             type: array
-                          customHttpErrors:
-                            description: Not valid any more.
-                            items:
-                              x-kubernetes-int-or-string: true
-                            type: array
-                            x-kubernetes-validations:
-                            - message: was renamed to customHTTPErrors
-                              rule: "false"
-                          denylistSourceRange:
-                            description: Not valid any more.
-                            items:
-                              x-kubernetes-int-or-string: true
-                            type: array
-                            x-kubernetes-validations:
-                            - message: was renamed to spec.settings.defaultDenySourceRanges
-                              rule: "false"
-                          enableOpentelemetry:
-                            description: Not valid any more.
-                            type: boolean
-                            x-kubernetes-validations:
-                            - message: was renamed to spec.settings.tracing.enabled
-                              rule: "false"
                           forceSSLRedirect:
                             description: Redirect to HTTPS even if the host has no TLS (`force-ssl-redirect`).
                             type: boolean
-                          forceSslRedirect:
-                            description: Not valid any more.
-                            type: boolean
-                            x-kubernetes-validations:
-                            - message: was renamed to forceSSLRedirect
-                              rule: "false"
-                          opentelemetryTrustIncomingSpan:
-                            description: Not valid any more.
-                            type: boolean
-                            x-kubernetes-validations:
-                            - message: was renamed to spec.settings.tracing.trustIncomingSpan
-                              rule: "false"
                           preserveTrailingSlash:
                             description: Keep a trailing slash when redirecting to HTTPS (`preserve-trailing-slash`).
                             type: boolean
-                          proxyBodySize:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyBodySizeBytes
-                              rule: "false"
                           proxyBodySizeBytes:
                             description: The maximum request body size in bytes; 0 means unlimited (`proxy-body-size`).
                             format: int64
                             maximum: 1125899906842624
                             minimum: 0
                             type: integer
-                          proxyBufferSize:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyBufferSizeBytes
-                              rule: "false"
                           proxyBufferSizeBytes:
                             description: The maximum size of the response headers, in bytes (`proxy-buffer-size`).
                             format: int32
@@ -2074,12 +1738,6 @@ spec:
                           proxyBuffering:
                             description: Buffer the response for a slow client (`proxy-buffering`).
                             type: boolean
-                          proxyConnectTimeout:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyConnectTimeoutSeconds
-                              rule: "false"
                           proxyConnectTimeoutSeconds:
                             description: The timeout for connecting to the backend, in seconds (`proxy-connect-timeout`).
                             format: int32
@@ -2106,12 +1764,6 @@ spec:
                             maxItems: 12
                             minItems: 1
                             type: array
-                          proxyNextUpstreamTimeout:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyNextUpstreamTimeoutSeconds
-                              rule: "false"
                           proxyNextUpstreamTimeoutSeconds:
                             description: >-
                               The deadline for starting a retry, in seconds; 0 means unlimited
@@ -2126,12 +1778,6 @@ spec:
                             maximum: 2147483647
                             minimum: 0
                             type: integer
-                          proxyReadTimeout:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxyReadTimeoutSeconds
-                              rule: "false"
                           proxyReadTimeoutSeconds:
                             description: >-
                               The timeout between two reads from the backend, in seconds
@@ -2145,12 +1791,6 @@ spec:
                               Buffer the request body before selecting an endpoint
                               (`proxy-request-buffering`).
                             type: boolean
-                          proxySendTimeout:
-                            description: Not valid any more.
-                            type: integer
-                            x-kubernetes-validations:
-                            - message: was renamed to proxySendTimeoutSeconds
-                              rule: "false"
                           proxySendTimeoutSeconds:
                             description: >-
                               The timeout between two writes to the backend, in seconds
@@ -2202,12 +1842,6 @@ spec:
                         minimum: 0
                         type: integer
                     type: object
-                  limitStatus:
-                    description: Not valid any more.
-                    type: integer
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.limitStatusCode
-                      rule: "false"
                   noAuthPaths:
                     description: >-
                       Paths at or below these skip authentication; for the default path, only GET and
@@ -2218,22 +1852,6 @@ spec:
                       type: string
                     maxItems: 64
                     type: array
-                  noRedirectPaths:
-                    description: Not valid any more.
-                    items:
-                      x-kubernetes-int-or-string: true
-                    type: array
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.noRedirectPaths
-                      rule: "false"
-                  proxyProtocol:
-                    description: Not valid any more.
-                    items:
-                      x-kubernetes-int-or-string: true
-                    type: array
-                    x-kubernetes-validations:
-                    - message: was renamed to proxyProtocolSourceRanges
-                      rule: "false"
                   proxyProtocolSourceRanges:
                     description: >-
                       Peers that must send a PROXY protocol header; it is not accepted from others
@@ -2266,12 +1884,6 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
-                  redirectCode:
-                    description: Not valid any more.
-                    type: integer
-                    x-kubernetes-validations:
-                    - message: was renamed to spec.settings.ingress.redirectStatusCode
-                      rule: "false"
                   tenancy:
                     description: Permissions and limits of namespaces.
                     properties:

@@ -119,9 +119,6 @@ fn wrong() -> Vec<(Value, &'static str)> {
         (with(json!({ "blockedSourceRanges": ["10.0.0.0/33"] })), "must be a CIDR"),
         (with(json!({ "blockedSource": ["10.0.0.0/8"] })), "unknown field"),
         (with(json!({ "ingress": {"redirectStatusCode": 200} })), "spec.settings.ingress.redirectStatusCode"),
-        (with(json!({ "blockedSources": ["10.0.0.0/8"] })), "was renamed to blockedSourceRanges"),
-        (with(json!({ "defaults": { "sslRedirect": false } })), "was renamed to spec.settings.ingress.defaults"),
-        (with(json!({ "ingress": { "defaults": { "customHttpErrors": [404] } } })), "was renamed to customHTTPErrors"),
         (with(json!({ "publicPorts": { "https": 70_000 } })), "spec.settings.publicPorts.https"),
         (
             with(json!({ "ingress": {"defaults": {"proxyBodySizeBytes": "8m"}} })),

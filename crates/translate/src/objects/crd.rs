@@ -5,7 +5,7 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
 use super::proxy_fleet::{GROUP, ProxyFleetSpec, ProxyFleetStatus, VERSION};
-use super::{FleetTemplateSpec, RoutePolicySpec, renamed_fields};
+use super::{FleetTemplateSpec, RoutePolicySpec};
 
 /// The description in `kubectl explain proxyfleet`.
 const DESCRIPTION: &str = "ProxyFleet declares a set of proxy pods that share one configuration. It serves no routes \
@@ -33,7 +33,7 @@ const COLUMNS: [(&str, &str, &str); 8] = [
 
 /// Returns the CustomResourceDefinition of ProxyFleet.
 pub fn fleet_definition() -> Value {
-    let mut definition = definition("ProxyFleet", "pf", DESCRIPTION, fleet_spec::<ProxyFleetSpec>());
+    let mut definition = definition("ProxyFleet", "pf", DESCRIPTION, schema::<ProxyFleetSpec>());
     let version = &mut definition["spec"]["versions"][0];
     version["subresources"] = json!({ "status": {} });
     let columns = COLUMNS.map(|(name, kind, path)| json!({ "name": name, "type": kind, "jsonPath": path }));
@@ -45,7 +45,7 @@ pub fn fleet_definition() -> Value {
 
 /// Returns the CustomResourceDefinition of ProxyFleetTemplate.
 pub fn fleet_template_definition() -> Value {
-    definition("ProxyFleetTemplate", "pft", TEMPLATE_DESCRIPTION, fleet_spec::<FleetTemplateSpec>())
+    definition("ProxyFleetTemplate", "pft", TEMPLATE_DESCRIPTION, schema::<FleetTemplateSpec>())
 }
 
 /// Returns the CustomResourceDefinition of RoutePolicy.
@@ -155,12 +155,6 @@ fn definition(kind: &str, short_name: &str, description: &str, spec: Value) -> V
 /// Returns the OpenAPI schema of `spec.settings`.
 pub fn settings_schema() -> Value {
     schema::<super::ProxySettings>()
-}
-
-fn fleet_spec<T: JsonSchema>() -> Value {
-    let mut spec = schema::<T>();
-    renamed_fields::reject_in(&mut spec);
-    spec
 }
 
 fn schema<T: JsonSchema>() -> Value {

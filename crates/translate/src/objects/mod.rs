@@ -17,7 +17,6 @@ mod policy_oidc;
 mod policy_targets;
 mod proxy_fleet;
 mod proxy_settings;
-mod renamed_fields;
 mod route_policy;
 mod secret;
 mod service;

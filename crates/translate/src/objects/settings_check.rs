@@ -8,9 +8,9 @@ use serde_json::{Map, Value};
 
 use super::crd::settings_schema;
 use super::settings_schema::RULES;
-use super::{BadSetting, FINDINGS_MAX, renamed_fields};
+use super::{BadSetting, FINDINGS_MAX};
 
-/// Settings that fail closed, including their former names and those in ingress-nginx. Without the last five, every
+/// Settings that fail closed, including likely wrong names and those in ingress-nginx. Without the last five, every
 /// client has the address of the load balancer, which allow lists often contain.
 const GUARDS: [&str; 21] = [
     "domains",
@@ -55,10 +55,7 @@ pub(super) fn misplaced_settings(spec: &Value) -> Vec<BadSetting> {
     for (name, value) in spec.as_object().into_iter().flatten().filter(|(name, _)| *name != "settings") {
         let field = format!("spec.{}", sanitize(name, 64));
         let guards = looks_like_a_guard(name) || holds_a_guard(value);
-        if let Some(why) = renamed_fields::message(&field) {
-            // It may hold restrictions of any kind, such as budgets and TLS versions.
-            misplaced.push(BadSetting { field, why, guards: true });
-        } else if guards || is_like(name, "settings") || SCHEMA["properties"].get(name).is_some() {
+        if guards || is_like(name, "settings") || SCHEMA["properties"].get(name).is_some() {
             misplaced.push(BadSetting { field, why: "settings belong under spec.settings".to_owned(), guards });
         }
     }
@@ -78,8 +75,7 @@ fn keeps(field: &str, value: &mut Value, schema: &Value, bad: &mut Vec<BadSettin
                 return keeps(&field, value, schema, bad);
             }
             let guards = looks_like_a_guard(name) || holds_a_guard(value);
-            let why = renamed_fields::message(&field).unwrap_or_else(|| unknown(name, schema));
-            bad.push(BadSetting { field, why, guards });
+            bad.push(BadSetting { field, why: unknown(name, schema), guards });
             false
         });
     }

@@ -20,14 +20,8 @@ stories:
   authentication with an unknown variable: {fleet: {globalAuth: {url: "http://auth.example.net/$nosuch"}}}
   a prefix under which no annotation would be read: {fleet: {ingress: {annotationsPrefix: example.com/}}}
   a load balancer that would count as the client: {fleet: {forwarded: {trustedProxies: [lb]}}}
-  a former name: {fleet: {blockedSources: [10.0.0.0/8]}}
-  a former name at the new place of its parent: {fleet: {ingress: {defaults: {allowlistSourceRange: [10.0.0.0/8]}}}}
-  all settings under their former name:
-    objects:
-    - apiVersion: scalws.io/v1alpha1
-      kind: ProxyFleet
-      metadata: {namespace: scalws, name: default}
-      spec: {workload: {kind: Deployment, name: local}, ingress: {tls: {versions: [TLSv1.3]}}}
+  a likely wrong name: {fleet: {blockedSources: [10.0.0.0/8]}}
+  the name of an annotation among the defaults: {fleet: {ingress: {defaults: {allowlistSourceRange: [10.0.0.0/8]}}}}
   all settings under a mistyped name:
     objects:
     - apiVersion: scalws.io/v1alpha1
