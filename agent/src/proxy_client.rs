@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use proxy_api::admin::AdminError;
-use proxy_api::admin::{
-    ConfigResponse, JOURNAL_UNREADABLE, PatchMembers, PutMemberSets, ReloadRequest, ReloadResponse,
-};
+use proxy_api::admin::{ConfigResponse, JOURNAL_UNREADABLE, PatchMembers, ReloadRequest, ReloadResponse};
 use proxy_api::{AdminClient, Digest};
 use tokio::sync::{mpsc, watch};
 
@@ -164,33 +162,16 @@ impl ReloadBackoff {
     }
 }
 
-/// The result of [`accepts_batches`], which is valid for one configuration connection.
-#[derive(Clone, Copy)]
-struct BatchProbe {
-    connection: u64,
-    is_accepted: bool,
-}
-
 /// Makes member calls on a separate connection.
 pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call>, events: mpsc::Sender<Event>) {
     let mut kept: Option<(u64, AdminClient)> = None;
-    let mut probe: Option<BatchProbe> = None;
     while let Some(call) = calls.recv().await {
         let connection = call.connection;
-        let is_batch = matches!(call.effect, Effect::PutMemberSets(_));
-        if is_batch && probe.is_none_or(|probe| probe.connection != connection) {
-            probe = Some(BatchProbe { connection, is_accepted: accepts_batches(&socket).await });
-        }
-        let is_unsupported = is_batch && probe.is_some_and(|probe| !probe.is_accepted);
-
         let mut client = match kept.take() {
             Some((number, client)) if number == connection && !client.is_closed() => Some(client),
             _ => AdminClient::connect(&socket).await.ok(),
         };
         let input = match &mut client {
-            Some(_) if is_unsupported => {
-                Some(Input::MemberSetsPut(Err(CallError::Refused("scalwsd does not accept batches".to_owned()))))
-            }
             Some(client) => members_call(client, call).await,
             None => None,
         };
@@ -206,13 +187,6 @@ pub(crate) async fn members_lane(socket: PathBuf, mut calls: mpsc::Receiver<Call
             return;
         }
     }
-}
-
-/// Sends an empty batch on its own connection. An older `scalwsd` closes the connection without reading a large one,
-/// which would look like a restart.
-async fn accepts_batches(socket: &Path) -> bool {
-    let empty = PutMemberSets { sets: Vec::new() };
-    within(CALL, async { AdminClient::connect(socket).await?.put_member_sets(&empty).await }).await.is_ok()
 }
 
 async fn connect(socket: &Path, events: &mpsc::Sender<Event>) -> Option<(AdminClient, ConfigResponse)> {
@@ -279,16 +253,22 @@ async fn members_call(client: &mut AdminClient, call: Call) -> Option<Input> {
     unless_gone(result).map(Input::MembersUpdated)
 }
 
-/// Lists the member sets of `scalwsd`, unless their root is `member_root`. Returns `None` if the connection failed.
+/// Lists the member sets of `scalwsd`, unless their root is `member_root`. Returns `None` if the call failed, so
+/// that the agent reconnects and compares the sets again.
 async fn list_sets(client: &mut AdminClient, member_root: Digest) -> Option<Input> {
     match within(CALL, client.upstreams_unless(member_root)).await {
         Ok(None) => Some(Input::UpstreamsMatch),
         Ok(Some(sets)) => {
             let sets = sets.into_iter().map(|(name, digest)| (Arc::from(name), digest)).collect();
-            Some(Input::Upstreams(Ok(sets)))
+            Some(Input::Upstreams(sets))
         }
         Err(CallError::Gone) => None,
-        Err(error) => Some(Input::Upstreams(Err(error))),
+        Err(error) => {
+            tracing::warn!(?error, repeats = true, "failed to list the member sets of scalwsd; retrying");
+            // The reconnect would otherwise repeat the call at once.
+            tokio::time::sleep(RETRY).await;
+            None
+        }
     }
 }
 

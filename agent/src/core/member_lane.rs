@@ -255,7 +255,7 @@ impl MemberLane {
         self.operation = Operation::Batch { changes, is_current: true };
     }
 
-    /// Retries a failed batch one set at a time, which finds the set at fault and works with an older `scalwsd`.
+    /// Retries a failed batch one set at a time, which finds the set at fault.
     fn split_batch(&mut self, changes: Vec<(MemberChange, MemberSet)>, is_current: bool) {
         self.unbatched = changes.len();
         if is_current {
@@ -431,21 +431,13 @@ impl MemberLane {
         }
     }
 
-    pub(super) fn listed(&mut self, result: Result<Vec<(Arc<str>, Digest)>, CallError>, out: &mut Vec<Effect>) {
+    pub(super) fn listed(&mut self, theirs: Vec<(Arc<str>, Digest)>, out: &mut Vec<Effect>) {
         if !matches!(self.operation, Operation::Listing) {
             return;
         }
         self.operation = Operation::Idle;
-
-        match result {
-            Ok(theirs) => {
-                self.compared = true;
-                self.reconcile(theirs);
-            }
-            Err(CallError::Gone) => self.down(CrashSuspect::MemberUpdate),
-            // An older scalwsd lacks this endpoint. Assume that it matches the journal.
-            Err(_) => self.compared = true,
-        }
+        self.compared = true;
+        self.reconcile(theirs);
         self.advance(out);
     }
 

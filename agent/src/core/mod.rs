@@ -94,7 +94,7 @@ impl AgentCore {
             Input::MembersUpdated(result) => self.members.on_response(result, out),
             Input::MemberSetsPut(result) => self.members.on_batch_response(result, out),
             Input::UpstreamsMatch => self.members.matched(out),
-            Input::Upstreams(result) => self.members.listed(result, out),
+            Input::Upstreams(sets) => self.members.listed(sets, out),
             Input::MembersRead(members) => self.members.adopt(members, out),
             Input::Damaged(File::Config) => self.config.damaged(out),
             Input::Damaged(File::Members) => self.members.damaged(out),

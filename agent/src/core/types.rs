@@ -106,7 +106,7 @@ pub enum Input {
     /// The result of [`Effect::ListUpstreams`] if `scalwsd` has the agent's member root.
     UpstreamsMatch,
     /// The result of [`Effect::ListUpstreams`].
-    Upstreams(Result<Vec<(Arc<str>, Digest)>, CallError>),
+    Upstreams(Vec<(Arc<str>, Digest)>),
     /// The result of [`Effect::GetMembers`], or `None` if the set could not be read.
     MembersRead(Option<Vec<Arc<str>>>),
     /// A journal no longer contains what was written to it.

@@ -46,11 +46,7 @@ async fn report(socket: &Path, until: &mut watch::Receiver<Option<Instant>>) -> 
     let mut closed = client.closed();
     loop {
         let left = until.borrow_and_update().map(|until| until.saturating_duration_since(Instant::now()));
-        match client.put_freshness(left.unwrap_or_default().min(VALID_MAX).as_millis() as u32).await {
-            // An older scalwsd lacks this endpoint.
-            Ok(()) | Err(AdminError::Refused { .. }) => {}
-            Err(error) => return Err(error),
-        }
+        client.put_freshness(left.unwrap_or_default().min(VALID_MAX).as_millis() as u32).await?;
         tokio::select! {
             () = sleep(RENEW) => {}
             changed = until.changed() => if changed.is_err() { return Ok(()) },

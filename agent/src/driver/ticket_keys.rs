@@ -58,11 +58,9 @@ async fn send(socket: &Path, keys: &mut watch::Receiver<TicketKeys>, began: Inst
     let mut closed = client.closed();
     loop {
         let current = keys.borrow_and_update().export(millis_since(began));
-        match client.put_ticket_keys(&current).await {
-            // An older scalwsd lacks this endpoint.
-            Ok(()) | Err(AdminError::Refused { .. }) => drop(current),
-            Err(error) => return Err(error),
-        }
+        client.put_ticket_keys(&current).await?;
+        // The wait is long, and these keys may expire meanwhile.
+        drop(current);
         tokio::select! {
             changed = keys.changed() => if changed.is_err() { return Ok(()) },
             _ = closed.wait_for(|closed| *closed) => return Ok(()),

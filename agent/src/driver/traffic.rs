@@ -18,7 +18,7 @@ impl Sampler {
         let (results, samples) = mpsc::channel(1);
         tokio::spawn(async move {
             while queue.recv().await.is_some() {
-                // The other client tasks log connection errors, and an older scalwsd lacks this endpoint.
+                // The other client tasks log connection errors.
                 if let Ok(sample) = async { AdminClient::connect(&socket).await?.sample_traffic().await }.await {
                     let _gone = results.send(sample).await;
                 }

@@ -262,7 +262,7 @@ fn assert_no_member_set_is_blamed(ends: &dyn Fn(Digest) -> Vec<Input>) {
             reported.extend(model.core.step(Input::Checked { dead: Vec::new() }));
         }
         if reported.iter().any(|effect| matches!(effect, Effect::ListUpstreams)) {
-            reported.extend(model.core.step(Input::Upstreams(Ok(Vec::new()))));
+            reported.extend(model.core.step(Input::Upstreams(Vec::new())));
         }
         let refused = |effect: &Effect| matches!(effect, Effect::Report(Report::MembersRefused { .. }));
         assert!(!reported.iter().any(refused), "{start}: {reported:?}");

@@ -106,6 +106,22 @@ async fn members_are_restored_after_scalwsd_restarts() {
 }
 
 #[tokio::test]
+async fn a_failed_listing_of_the_member_sets_is_repeated_and_not_taken_for_agreement() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut members = line(Record::Journal { id: "m".to_owned() });
+    let set = MemberSet::new("ns/svc:80/tcp", vec!["10.0.0.1:80".into()]);
+    members.extend(line(set.record(&"ns/svc:80/tcp".into())));
+    std::fs::write(dir.path().join("members.jsonl"), members).unwrap();
+    let mut fake = FakeProxy::new(dir.path());
+    // More failures than the periodic comparisons of one wait could use up.
+    fake.scalwsd.lock().unwrap().failing_lists = 40;
+    fake.start_as_it_is();
+    let _running = start(&fake, dir.path());
+    until("the missing set is repaired", || fake.scalwsd.lock().unwrap().sets.contains_key("ns/svc:80/tcp")).await;
+    assert_eq!(fake.scalwsd.lock().unwrap().failing_lists, 0);
+}
+
+#[tokio::test]
 async fn an_aborted_reload_is_retried_with_backoff_without_growing_the_journal() {
     let dir = tempfile::tempdir().unwrap();
     let (text, desired) = journal_with_an_open_commit(&[]);
@@ -146,7 +162,6 @@ async fn the_admin_client_distinguishes_errors() {
     }
     let listed = client.upstreams().await.unwrap();
     assert_eq!(listed.sets, vec![(name.to_owned(), next)]);
-    assert!(listed.root.is_some());
     client.delete_members(name).await.unwrap();
     client.delete_members(name).await.unwrap();
     let refused = client.reload(&ReloadRequest { journal: Some("j".to_owned()), commit: Some(1) }).await;

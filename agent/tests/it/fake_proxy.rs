@@ -123,9 +123,17 @@ async fn response(directory: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<I
             scalwsd.valid_ms = Some(serde_json::from_slice::<PutFreshness>(&body).unwrap().valid_ms);
             Response::default()
         }
+        (&Method::GET, "/v1/upstreams") if scalwsd.failing_lists > 0 => {
+            scalwsd.failing_lists -= 1;
+            json(StatusCode::INTERNAL_SERVER_ERROR, &ErrorResponse { errors: vec!["failed".to_owned()] })
+        }
         (&Method::GET, "/v1/upstreams") => {
+            let mut tree = proxy_api::MemberTree::default();
+            for (name, set) in &scalwsd.sets {
+                tree.insert(name.clone(), set.digest);
+            }
             let sets = scalwsd.sets.iter().map(|(name, set)| (name.to_string(), set.digest)).collect();
-            json(StatusCode::OK, &UpstreamsResponse { root: None, sets })
+            json(StatusCode::OK, &UpstreamsResponse { root: tree.root(), sets })
         }
         (method, path) => {
             let Some(name) = path.strip_prefix("/v1/upstreams/").map(decode) else {

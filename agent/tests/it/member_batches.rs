@@ -33,7 +33,7 @@ fn queued_sets_take_one_call_and_one_acknowledgment() {
 }
 
 #[test]
-fn an_older_scalwsd_gets_the_sets_one_by_one() {
+fn the_sets_of_a_rejected_batch_are_sent_one_by_one() {
     let mut model = queued();
     model.scalwsd.rejects_batches = true;
     model.feed(Input::Up(model.scalwsd.config()));

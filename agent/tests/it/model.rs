@@ -120,7 +120,9 @@ pub struct Scalwsd {
     pub refused: BTreeSet<Bytes>,
     /// A member that crashes it.
     pub crashing_member: Option<Arc<str>>,
-    /// Whether it is too old for `PUT /v1/upstreams`.
+    /// How many more calls of `GET /v1/upstreams` get an error.
+    pub failing_lists: u32,
+    /// Whether it rejects `PUT /v1/upstreams`.
     pub rejects_batches: bool,
     /// The number of those calls.
     pub batches: u64,
@@ -400,7 +402,7 @@ impl Model {
             }
             Effect::ListUpstreams => {
                 let sets = self.scalwsd.sets.iter().map(|(name, set)| (name.clone(), set.digest)).collect();
-                responses.push_back(Input::Upstreams(Ok(sets)));
+                responses.push_back(Input::Upstreams(sets));
             }
             Effect::GetMembers { set } => {
                 responses.push_back(Input::MembersRead(self.scalwsd.sets.get(&set).map(|set| set.members.to_vec())));

@@ -782,7 +782,7 @@ async fn the_time_for_which_an_object_is_live_survives_a_change_of_leader_and_is
     follower.publisher.raise_epoch(2);
     let unknown = Digest::of(b"unknown");
     for (what, roots, hours) in [
-        ("an older agent", vec![], [0, 0, 0, 0]),
+        ("an agent that has served nothing", vec![], [0, 0, 0, 0]),
         ("a root that this replica never had", vec![c_won, unknown, first], [1, 1, 1, 0]),
         ("a rollback", vec![d_added, first, d_added], [3, 1, 1, 1]),
         ("d was added during the failover", vec![c_won, b_changed, first], [3, 2, 1, 0]),

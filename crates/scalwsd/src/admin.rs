@@ -178,11 +178,11 @@ async fn put_sets(admin: State<Admin>, body: Body) -> Result<Response, Response>
 
 async fn list_sets(admin: State<Admin>, uri: http::Uri) -> Response {
     let unless = uri.query().and_then(|query| query.strip_prefix("unless=")?.parse().ok());
-    if unless.is_some_and(|root: Digest| root == admin.members.root()) {
-        return json(StatusCode::OK, &UpstreamsResponse { root: unless, sets: Vec::new() });
+    if let Some(root) = unless.filter(|root: &Digest| *root == admin.members.root()) {
+        return json(StatusCode::OK, &UpstreamsResponse { root, sets: Vec::new() });
     }
     let (root, sets) = admin.members.digests();
-    json(StatusCode::OK, &UpstreamsResponse { root: Some(root), sets })
+    json(StatusCode::OK, &UpstreamsResponse { root, sets })
 }
 
 async fn get_set(admin: State<Admin>, SetName(name): SetName) -> Response {

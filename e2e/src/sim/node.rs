@@ -413,7 +413,7 @@ impl Node {
             }
             Effect::ListUpstreams => {
                 let sets = self.proxy.sets.iter().map(|(name, set)| (Arc::clone(name), set.digest)).collect();
-                Input::Upstreams(Ok(sets))
+                Input::Upstreams(sets)
             }
             Effect::GetMembers { set } => Input::MembersRead(self.proxy.sets.get(&set).map(|set| set.members.to_vec())),
             Effect::PutMembers { set, members } => {

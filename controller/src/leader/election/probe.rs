@@ -187,7 +187,6 @@ async fn request(sender: &mut SendRequest<Empty<Bytes>>) -> Result<Bytes> {
     sender.ready().await?;
     let request = Request::get("/identity").header(header::HOST, "controller").body(Empty::new())?;
     let response = sender.send_request(request).await?;
-    // An older release responds with 404.
     ensure!(response.status() == StatusCode::OK, "status {}", response.status());
     let body = Limited::new(response.into_body(), MAX_IDENTITY_BYTES).collect().await;
     Ok(body.map_err(|error| anyhow!(error))?.to_bytes())

@@ -15,12 +15,12 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
+use crate::Digest;
 use crate::admin::{
     ConfigResponse, ErrorResponse, MemberSetsResponse, MembersResponse, PatchMembers, PutFreshness, PutMemberSets,
     PutMembers, ReloadRequest, ReloadResponse, UpstreamResponse, UpstreamsResponse,
 };
 use crate::ticket_keys::TicketKey;
-use crate::{Digest, MemberTree};
 
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
@@ -109,7 +109,7 @@ impl AdminClient {
     /// Returns the outcomes of the requests since the previous call, which must be at most 3 s ago.
     ///
     /// # Errors
-    /// Fails if `scalwsd` is unreachable or too old to know the call.
+    /// Fails if `scalwsd` is unreachable.
     pub async fn sample_traffic(&mut self) -> Result<crate::traffic::TrafficSample, AdminError> {
         self.json(Method::POST, "/v1/traffic", None::<&()>).await
     }
@@ -127,7 +127,7 @@ impl AdminClient {
     /// Replaces several member sets and returns their digests.
     ///
     /// # Errors
-    /// Fails if `scalwsd` is unreachable, rejects a set, or is too old to know the call.
+    /// Fails if `scalwsd` is unreachable or rejects a set.
     pub async fn put_member_sets(&mut self, sets: &PutMemberSets) -> Result<Vec<Digest>, AdminError> {
         let response: MemberSetsResponse = self.json(Method::PUT, "/v1/upstreams", Some(sets)).await?;
         Ok(response.digests)
@@ -157,7 +157,7 @@ impl AdminClient {
     /// Confirms that the member sets are current for `valid_ms`, or reports with 0 that they are stale.
     ///
     /// # Errors
-    /// Fails if `scalwsd` is unreachable, or is too old to know the call.
+    /// Fails if `scalwsd` is unreachable.
     pub async fn put_freshness(&mut self, valid_ms: u32) -> Result<(), AdminError> {
         self.put("/v1/freshness", &PutFreshness { valid_ms }).await
     }
@@ -165,7 +165,7 @@ impl AdminClient {
     /// Replaces the fleet's session ticket keys.
     ///
     /// # Errors
-    /// Fails if `scalwsd` is unreachable, or is too old to know the call.
+    /// Fails if `scalwsd` is unreachable.
     pub async fn put_ticket_keys(&mut self, keys: &[TicketKey]) -> Result<(), AdminError> {
         self.put("/v1/ticket-keys", &keys).await
     }
@@ -185,20 +185,12 @@ impl AdminClient {
         self.json(Method::GET, "/v1/config", None::<&()>).await
     }
 
-    /// Returns the digests of all member sets, computing the root if the response has none.
+    /// Returns the digests of all member sets, and their root.
     ///
     /// # Errors
     /// Fails if `scalwsd` is unreachable.
     pub async fn upstreams(&mut self) -> Result<UpstreamsResponse, AdminError> {
-        let mut response: UpstreamsResponse = self.json(Method::GET, "/v1/upstreams", None::<&()>).await?;
-        if response.root.is_none() {
-            let mut tree = MemberTree::default();
-            for (name, digest) in &response.sets {
-                tree.insert(name.as_str().into(), *digest);
-            }
-            response.root = Some(tree.root());
-        }
-        Ok(response)
+        self.json(Method::GET, "/v1/upstreams", None::<&()>).await
     }
 
     /// Returns the digests of all member sets, or `None` if they have this root.
@@ -206,10 +198,9 @@ impl AdminClient {
     /// # Errors
     /// Fails if `scalwsd` is unreachable.
     pub async fn upstreams_unless(&mut self, root: Digest) -> Result<Option<Vec<(String, Digest)>>, AdminError> {
-        // An older scalwsd ignores the query.
         let path = format!("/v1/upstreams?unless={root}");
         let response: UpstreamsResponse = self.json(Method::GET, &path, None::<&()>).await?;
-        Ok((response.root != Some(root)).then_some(response.sets))
+        Ok((response.root != root).then_some(response.sets))
     }
 
     /// Returns a member set, or `None` if it does not exist.

@@ -156,10 +156,10 @@ pub struct ConfigResponse {
 }
 
 /// The response to `GET /v1/upstreams`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpstreamsResponse {
     /// The member root: [`crate::MemberTree`] over all sets.
-    pub root: Option<Digest>,
+    pub root: Digest,
     /// Set name and digest, sorted by name. Empty if the query was `unless=ROOT` with this root.
     pub sets: Vec<(String, Digest)>,
 }

@@ -265,9 +265,7 @@ impl AgentSession {
             FromController::Welcome(welcome) => self.welcome(now, &welcome, local, out),
             FromController::Standby(standby) => {
                 self.phase = Phase::Waiting;
-                if standby.heartbeat_ms != 0 {
-                    self.set_heartbeat(standby.heartbeat_ms);
-                }
+                self.set_heartbeat(standby.heartbeat_ms);
                 Ok(())
             }
             FromController::NotLeader(to) => {

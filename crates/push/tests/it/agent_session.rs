@@ -817,8 +817,7 @@ fn control_messages_map_to_effects() {
 
 #[test]
 fn the_timeout_uses_the_announced_heartbeat_interval() {
-    // An older controller sends no interval.
-    for (heartbeat_ms, silent) in [(0, 15_000), (200, 600), (1, 300)] {
+    for (heartbeat_ms, silent) in [(5_000, 15_000), (200, 600), (1, 300)] {
         let mut fixture = Fixture::before_welcome();
         fixture.receive(Down::Standby(Standby { heartbeat_ms }));
         fixture.now += silent - 1;

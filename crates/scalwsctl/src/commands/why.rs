@@ -9,7 +9,7 @@ use status::{AgentLiveness, BackendStatus, EventType, Failure, ObjectStatus, Ser
 use super::agents::{fallback_note, state_cell};
 use super::history;
 use crate::cli::{WhyArguments, reference};
-use crate::client::{Controller, Target, with_timeout};
+use crate::client::{Controller, Target};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::output::columns::{self, cell, styled};
 use crate::output::health::StatusExt as _;
@@ -27,9 +27,8 @@ pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8>
     let mut controller = Controller::announced(target.clone())
         .or_tenant(Some(status::namespace_of(&object)).filter(|it| !it.is_empty()));
     let Some(mut why) = fetch(&mut controller, &object).await? else { return Ok(FAILED) };
-    // An older controller has no history.
     let query = [("object", object), ("limit", "3".to_owned())];
-    why.changes = with_timeout("the controller", history::fetch(&mut controller, &query)).await.unwrap_or_default();
+    why.changes = controller.with_retries(async |at| history::fetch(at, &query).await).await?;
     show(arguments.output, &why, |wide, paint| render(&why, wide, paint))?;
     Ok(match (&why.stale_reason, why.live) {
         (Some(_), _) => UNKNOWN,

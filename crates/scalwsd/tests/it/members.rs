@@ -143,12 +143,12 @@ async fn the_admin_api_puts_patches_and_drops_sets() {
     assert_eq!(all.sets, [(set.as_str().to_owned(), second)]);
     let mut tree = proxy_api::MemberTree::default();
     tree.insert(set.as_str().into(), second);
-    assert_eq!(all.root, Some(tree.root()));
+    assert_eq!(all.root, tree.root());
     let refused = client.put_members(set.as_str(), members(&["somewhere"])).await.unwrap_err();
     assert!(refused.to_string().contains("somewhere"), "{refused}");
     client.delete_members(set.as_str()).await.unwrap();
     assert_eq!(client.upstream(set.as_str()).await.unwrap(), None);
-    assert_eq!(client.upstreams().await.unwrap().root, Some(proxy_api::MemberTree::default().root()));
+    assert_eq!(client.upstreams().await.unwrap().root, proxy_api::MemberTree::default().root());
 }
 
 #[tokio::test]
@@ -165,6 +165,6 @@ async fn the_admin_api_puts_all_sets_of_a_batch_or_none() {
     assert!(refused.to_string().contains("somewhere"), "{refused}");
     let all = client.upstreams().await.unwrap();
     assert_eq!(all.sets, [("a".to_owned(), digests[0]), ("b".to_owned(), digests[1])]);
-    assert_eq!(client.upstreams_unless(all.root.unwrap()).await.unwrap(), None);
+    assert_eq!(client.upstreams_unless(all.root).await.unwrap(), None);
     assert_eq!(client.upstreams_unless(digests[0]).await.unwrap(), Some(all.sets));
 }

@@ -263,15 +263,14 @@ mod tests {
 
     #[test]
     fn a_fleet_status_that_is_not_refreshed_is_stale() {
-        let outcome = |confirmed: Option<&str>, now_s| {
+        let outcome = |confirmed: &str, now_s| {
             let status =
                 json!({ "conditions": [{ "type": "Live", "status": "True" }], "lastConfirmedTime": confirmed });
             fleets(&Ok(vec![json!({ "status": status })]), SystemTime::UNIX_EPOCH + Duration::from_secs(now_s))[0]
                 .outcome
         };
-        let outcomes = [0, 180, 181].map(|now_s| outcome(Some("1970-01-01T00:01:00Z"), now_s));
+        let outcomes = [0, 180, 181].map(|now_s| outcome("1970-01-01T00:01:00Z", now_s));
         assert_eq!(outcomes, [Outcome::Ok, Outcome::Ok, Outcome::Warning]);
-        assert_eq!(outcome(None, 181), Outcome::Ok, "an older controller writes no time");
     }
 
     #[test]

@@ -94,7 +94,7 @@ impl Agent {
             }
             Effect::PatchMembers { set, base, add, remove } => self.patch(&set, base, &add, &remove)?,
             Effect::DeleteMembers { .. } => Input::MembersUpdated(Ok(None)),
-            Effect::ListUpstreams => Input::Upstreams(Ok(Vec::new())),
+            Effect::ListUpstreams => Input::Upstreams(Vec::new()),
             Effect::Report(Report::Applied { .. } | Report::LocalStateChanged | Report::MembersApplied { .. }) => {
                 return Ok(());
             }
