@@ -84,6 +84,9 @@ struct Status {
     loaded: Loaded,
     not_live: Vec<NotLive>,
     listening: Vec<String>,
+    /// Whether this process has had a configuration without a listener that it cannot read. A later one must not make
+    /// it unready, because any owner of a Gateway can add a listener.
+    has_read_listeners: bool,
 }
 
 /// The reasons why a whole configuration was rejected. The previous one stays active.
@@ -229,16 +232,19 @@ impl Loader {
     fn update_status(&self, inner: &Inner) {
         let loaded = inner.loaded.clone();
         let not_live = inner.not_live();
-        self.status.store(Arc::new(Status { loaded, not_live, listening: inner.listeners.listening() }));
+        let is_unreadable = |it: &NotLive| is_listener(it) && it.code == codes::UNSUPPORTED;
+        let reads_listeners = loaded.root.is_some() && !not_live.iter().any(is_unreadable);
+        let has_read_listeners = reads_listeners || self.status.load().has_read_listeners;
+        let listening = inner.listeners.listening();
+        self.status.store(Arc::new(Status { loaded, not_live, listening, has_read_listeners }));
     }
 
     /// Returns whether a configuration is active, the proxy listens and it is not draining. One port that cannot be
     /// opened does not take the others out of service.
     pub fn is_ready(&self) -> bool {
         let status = self.status.load();
-        let is_listener = |it: &NotLive| it.resource.split('/').next() == Some(Kind::Listener.as_str());
         let listens = !status.listening.is_empty() || !status.not_live.iter().any(is_listener);
-        !self.is_draining() && status.loaded.root.is_some() && listens
+        !self.is_draining() && status.has_read_listeners && listens
     }
 
     /// Returns whether draining has started.
@@ -281,6 +287,10 @@ impl Loader {
             backoff = if faulty(inner) < before { RETRY.0 } else { (backoff * 2).min(RETRY.1) };
         }
     }
+}
+
+fn is_listener(entry: &NotLive) -> bool {
+    entry.resource.split('/').next() == Some(Kind::Listener.as_str())
 }
 
 fn load_members(path: &Path, members: &Members) -> std::io::Result<()> {

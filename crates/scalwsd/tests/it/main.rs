@@ -28,6 +28,7 @@ mod listener_options;
 mod members;
 mod mirrors;
 mod nearly_full;
+mod newer_listeners;
 mod outliers;
 mod overload;
 mod passthrough;

@@ -1,6 +1,7 @@
 //! Tracks loaded resources and their references. A change rebuilds only the resource and its dependents.
 
 mod build;
+mod last_listeners;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use crate::telemetry::route_metrics::SeriesIndex;
 use crate::tls::certificate::Certificate;
 use crate::upstream::{Pool, Pools};
 pub use build::Builder;
+use last_listeners::{Decoded, LastListeners};
 
 /// The number of changed resources that stay decoded between their check and their build. The others are decoded twice.
 const DECODED_MAX: usize = 256;
@@ -51,6 +53,7 @@ pub struct State {
     pub(crate) policies: Policies,
     pub(crate) certificates: BTreeMap<CertificateName, Certificate>,
     series: SeriesIndex,
+    last_listeners: LastListeners,
     snapshot: Snapshot,
 }
 
@@ -96,7 +99,7 @@ impl Referrers {
 
 /// A changed resource whose envelope is valid.
 enum Checked {
-    Decoded(Box<Loaded>),
+    Decoded(Box<Decoded>),
     Encoded(Bytes),
 }
 
@@ -136,10 +139,10 @@ impl State {
         let mut errors = Vec::new();
         for Change { id, bytes } in changes {
             let check = |bytes: Bytes| {
-                let loaded = config::load(id.clone(), &bytes)?;
-                let references = references_of(&loaded);
+                let new = self.last_listeners.decode(&id, &bytes)?;
+                let references = references_of(&new.loaded);
                 let checked =
-                    if decoded.len() < DECODED_MAX { Checked::Decoded(loaded.into()) } else { Checked::Encoded(bytes) };
+                    if decoded.len() < DECODED_MAX { Checked::Decoded(new.into()) } else { Checked::Encoded(bytes) };
                 Ok::<_, EnvelopeError>((references, checked))
             };
             match bytes.map(check).transpose() {
@@ -268,7 +271,7 @@ impl State {
                 let new = match loaded.remove(id) {
                     Some(Checked::Decoded(new)) => Ok(*new),
                     Some(Checked::Encoded(bytes)) => {
-                        config::load(id.clone(), &bytes).map_err(|error| Fault::invalid(error.to_string()))
+                        self.last_listeners.decode(id, &bytes).map_err(|error| Fault::invalid(error.to_string()))
                     }
                     None => self.read_again(id, bodies, errors),
                 };
@@ -276,7 +279,11 @@ impl State {
                     self.resources.get(id).and_then(|names| names.iter().find(|n| !self.resources.contains_key(n)));
                 let dangling =
                     dangling.map(|named| Fault::missing(format!("referenced resource {named} does not exist")));
-                let result = new.and_then(|new| builder.build(new, self, &mut batch));
+                let result = new.and_then(|Decoded { loaded, fault }| {
+                    self.last_listeners.remember(&loaded);
+                    let built = builder.build(loaded, self, &mut batch);
+                    fault.map_or(built, Err)
+                });
                 if let Some(fault) = result.err().or(dangling) {
                     self.faults.insert(id.to_string(), fault);
                 }
@@ -287,16 +294,16 @@ impl State {
         self.snapshot.logins = self.policies.logins.clone();
     }
 
-    fn read_again(&mut self, id: &ResourceId, bodies: &dyn Bodies, errors: &mut Vec<String>) -> Result<Loaded, Fault> {
+    fn read_again(&mut self, id: &ResourceId, bodies: &dyn Bodies, errors: &mut Vec<String>) -> Result<Decoded, Fault> {
         let unread = |why: String| Fault { code: proxy_api::admin::codes::VOLUME, message: why };
         let bytes = bodies.body(id).map_err(|e| unread(format!("failed to reread the resource: {e}")))?;
         let bytes = bytes.ok_or_else(|| unread("the resource is missing from the configuration source".to_owned()))?;
-        let loaded = config::load(id.clone(), &bytes).map_err(|error| {
+        let decoded = self.last_listeners.decode(id, &bytes).map_err(|error| {
             errors.push(error.to_string());
             Fault::invalid(error.to_string())
         })?;
-        self.index_references(id, Some(references_of(&loaded)));
-        Ok(loaded)
+        self.index_references(id, Some(references_of(&decoded.loaded)));
+        Ok(decoded)
     }
 
     fn unload(&mut self, id: &ResourceId, batch: &mut Batch) {
@@ -305,6 +312,7 @@ impl State {
         match name {
             TypedName::Listener(name) => {
                 self.snapshot.listeners.remove(&name);
+                self.last_listeners.forget(id);
             }
             TypedName::Certificate(name) => {
                 self.certificates.remove(&name);
