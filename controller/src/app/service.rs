@@ -79,7 +79,7 @@ impl Service {
             Some(named) => Some(Arc::new(ClaimStore::new(args.api_server.connections().await?, named))),
             None => None,
         };
-        let owners = OptionFuture::from(claims.as_deref().map(ClaimStore::load)).await.unwrap_or_default();
+        let owners = OptionFuture::from(claims.as_deref().map(ClaimStore::load)).await.transpose()?.unwrap_or_default();
         let entries = OptionFuture::from(claims.as_deref().map(ClaimStore::load_quarantine)).await.unwrap_or_default();
         let source = open_source(args, &metrics.watches, tasks).await?;
         let run = args.socket.parent().unwrap_or(&args.socket);
@@ -90,13 +90,14 @@ impl Service {
         worker.queue(acme.map(|acme| acme.attach(&handle)).transpose()?.unwrap_or_default());
         worker.restore_owner_table(&owners);
         if let Some(claims) = &claims {
-            worker.restore_state(claims.load_state().await);
+            worker.restore_state(claims.load_state().await?);
         } else if let Some(manifests) = &args.manifests
             && !args.replica.leader_elect
         {
             let file = StateFile::new(&args.state, manifests);
-            worker.restore_state(Some(file.load()));
-            tasks.spawn("state file", file.save_changes(handle.clone()));
+            let state = file.load()?;
+            worker.restore_state(Some(state.clone()));
+            tasks.spawn("state file", file.save_changes(state, handle.clone()));
         }
         let quarantine = Quarantine::open(args.state.join("quarantine.json"), entries.clone());
         if let Some(claims) = &claims {

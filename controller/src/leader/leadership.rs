@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::leader::election::{ElectionState, Term};
 use crate::leader::epoch::Epochs;
-use crate::pipeline::{ClaimStore, Publisher, Stopped, WorkerHandle};
+use crate::pipeline::{ClaimStore, Publisher, WorkerHandle};
 use crate::report::SharedReport;
 
 /// The retry delay for an agent that is redirected to a known leader.
@@ -75,14 +75,17 @@ pub struct Leadership {
     pub heartbeat_ms: Option<u64>,
 }
 
-/// Updates the role and epoch until the election or the pipeline exits.
+/// Updates the role and epoch until the election exits.
+///
+/// # Errors
+/// Fails if the pipeline has exited, or if the previous leader has stored data in a newer format.
 pub async fn apply_election(
     mut state: watch::Receiver<ElectionState>,
     role: watch::Sender<Role>,
     publisher: Publisher,
     worker: WorkerHandle,
     claims: Option<Arc<ClaimStore>>,
-) {
+) -> anyhow::Result<()> {
     let mut barrier = PromotionBarrier::default();
     loop {
         let transition = barrier.on_state_change(&state.borrow_and_update().clone());
@@ -97,31 +100,29 @@ pub async fn apply_election(
             && let Some(epoch) = transition.epoch
         {
             tokio::select! {
-                caught_up = catch_up(&worker, claims.as_deref()) => match caught_up {
-                    Ok(()) => tracing::info!(epoch, "cache verified; serving agents"),
-                    Err(Stopped) => return,
-                },
+                caught_up = catch_up(&worker, claims.as_deref()) => caught_up?,
                 changed = state.changed() => match changed {
                     Ok(()) => continue,
-                    Err(_) => return,
+                    Err(_) => return Ok(()),
                 },
             }
+            tracing::info!(epoch, "cache verified; serving agents");
             set(&publisher.report, &role, barrier.verified(epoch));
         }
         if state.changed().await.is_err() {
-            return;
+            return Ok(());
         }
     }
 }
 
 /// Verifies the cache, and then applies the previous leader's last good settings and owner table. This replica may have
 /// seen the claims in another order.
-async fn catch_up(worker: &WorkerHandle, claims: Option<&ClaimStore>) -> Result<(), Stopped> {
-    let Some(claims) = claims else { return worker.rescan().await.map(drop) };
+async fn catch_up(worker: &WorkerHandle, claims: Option<&ClaimStore>) -> anyhow::Result<()> {
+    let Some(claims) = claims else { return Ok(worker.rescan().await.map(drop)?) };
     let (scan, table, state) = tokio::join!(worker.rescan(), claims.load(), claims.load_state());
     scan?;
-    worker.restore_state(state).await?;
-    worker.restore_owner_table(table).await
+    worker.restore_state(state?).await?;
+    Ok(worker.restore_owner_table(table?).await?)
 }
 
 fn set(report: &SharedReport, role: &watch::Sender<Role>, new: Role) {

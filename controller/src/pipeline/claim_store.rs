@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use anyhow::{Context, Result};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{ObjectMeta, Patch, PatchParams};
 use parking_lot::Mutex;
+use proxy_api::Digest;
 use push::server_session::Role;
 use tokio::sync::watch;
 use translate::OwnerTable;
@@ -30,8 +32,7 @@ pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub struct ClaimStore {
     connections: Mutex<Connections>,
     pub(super) named: Named,
-    /// What was last read or written, if it is known.
-    stored: Mutex<Option<Vec<u8>>>,
+    known: Mutex<KnownTables>,
     was_forbidden: AtomicBool,
     /// The size of the last good settings, which take room from the table.
     pub(super) state_bytes: AtomicUsize,
@@ -43,6 +44,22 @@ impl std::fmt::Debug for ClaimStore {
     }
 }
 
+/// The digests of the stored tables that have nothing to add to this replica's.
+#[derive(Default)]
+struct KnownTables {
+    /// The last one that was read or written.
+    stored: Option<Digest>,
+    /// That of the last failed write, which may have succeeded nevertheless.
+    attempted: Option<Digest>,
+}
+
+/// The value of one key, as it was read. It is empty if the key is missing.
+pub(super) struct Stored {
+    pub(super) bytes: Vec<u8>,
+    /// That of the ConfigMap, or `None` if the ConfigMap is missing.
+    resource_version: Option<String>,
+}
+
 pub(super) enum Failure {
     Forbidden,
     Other,
@@ -51,11 +68,10 @@ pub(super) enum Failure {
 impl ClaimStore {
     pub(crate) fn new(connections: Connections, named: Named) -> ClaimStore {
         let connections = Mutex::new(connections);
-        let stored = Mutex::default();
         ClaimStore {
             connections,
             named,
-            stored,
+            known: Mutex::default(),
             was_forbidden: AtomicBool::new(false),
             state_bytes: AtomicUsize::new(0),
         }
@@ -83,6 +99,8 @@ impl ClaimStore {
                 }
                 return Err(Failure::Forbidden);
             }
+            // Several tasks write the ConfigMap, so a conflict is normal.
+            Ok(Err(kube::Error::Api(status))) if status.code == 409 => return Err(Failure::Other),
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response within {TIMEOUT:?}"),
         };
@@ -103,30 +121,54 @@ impl ClaimStore {
     }
 
     /// Like [`ClaimStore::fetch`], for one key.
-    pub(super) async fn read(&self, key: &str) -> Option<Vec<u8>> {
-        Some(self.fetch().await?.binary_data.and_then(|mut data| data.remove(key)).unwrap_or_default().0)
+    pub(super) async fn read(&self, key: &str) -> Option<Stored> {
+        let ConfigMap { metadata, binary_data, .. } = self.fetch().await?;
+        let bytes = binary_data.and_then(|mut data| data.remove(key)).unwrap_or_default().0;
+        Some(Stored { bytes, resource_version: metadata.resource_version })
+    }
+
+    /// Returns the context of an error about the value of `key`.
+    pub(super) fn unreadable(&self, key: &str) -> String {
+        format!("cannot read the key {key} of ConfigMap {}/{}", self.named.namespace, self.named.name)
     }
 
     /// Reads the table. It is empty if reading is forbidden.
-    pub(crate) async fn load(&self) -> OwnerTable {
-        let Some(bytes) = self.read(KEY).await else { return OwnerTable::default() };
-        OwnerTable::decode(self.stored.lock().insert(bytes))
+    ///
+    /// # Errors
+    /// Fails if the table has a newer format. Without the owners, a host could go to the wrong namespace.
+    pub(crate) async fn load(&self) -> Result<OwnerTable> {
+        let Some(stored) = self.read(KEY).await else { return Ok(OwnerTable::default()) };
+        self.decode(&stored.bytes)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<OwnerTable> {
+        let table = OwnerTable::decode(bytes).with_context(|| self.unreadable(KEY))?;
+        *self.known.lock() = KnownTables { stored: Some(Digest::of(bytes)), attempted: None };
+        Ok(table)
     }
 
     /// Writes the table whenever it changes while this replica leads. `holds_term` is checked before each write.
+    ///
+    /// # Errors
+    /// Fails, and writes nothing more, if the stored table has a newer format.
     pub(crate) async fn save_changes(
         self: Arc<Self>,
         worker: WorkerHandle,
         mut role: watch::Receiver<Role>,
         holds_term: impl Fn() -> bool,
-    ) {
+    ) -> Result<()> {
         let mut version = worker.owner_table_version();
         let mut was_whole = true;
         loop {
             let leads = *role.borrow_and_update() == Role::Leading;
             let has_published = version.borrow_and_update().is_some();
-            if leads && has_published {
-                let Ok(table) = worker.owner_table().await else { return };
+            if leads
+                && has_published
+                && let Some(stored) = self.read(KEY).await
+            {
+                self.apply_if_restored(&stored, &worker).await?;
+
+                let table = worker.owner_table().await?;
                 let (bytes, is_whole) = table.encode(SIZE_MAX.saturating_sub(self.state_bytes.load(Ordering::Relaxed)));
                 if was_whole && !is_whole {
                     tracing::warn!(
@@ -134,57 +176,77 @@ impl ClaimStore {
                     );
                 }
                 was_whole = is_whole;
+
                 let pause = Duration::from_secs(1 + (bytes.len() / BYTES_PER_SECOND) as u64);
-                if !(holds_term() && self.save(bytes).await) {
+                if !(holds_term() && self.save(bytes, &stored).await) {
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
                 // Otherwise a tenant could rewrite the whole ConfigMap with each edit.
                 tokio::time::sleep(pause).await;
             }
-            let changed = tokio::select! {
-                changed = version.changed() => changed,
-                changed = role.changed() => changed,
-                // The next write restores the ConfigMap if it was deleted or changed.
-                () = tokio::time::sleep(CHECK_INTERVAL), if leads => {
-                    self.load().await;
-                    Ok(())
-                }
-            };
-            if changed.is_err() {
-                return;
+
+            tokio::select! {
+                changed = version.changed() => changed?,
+                changed = role.changed() => changed?,
+                // Notices that the ConfigMap was deleted or restored.
+                () = tokio::time::sleep(CHECK_INTERVAL), if leads => {}
             }
         }
+    }
+
+    /// Applies a table that somebody else has stored, such as an administrator who restores a backup.
+    async fn apply_if_restored(&self, stored: &Stored, worker: &WorkerHandle) -> Result<()> {
+        let digest = Some(Digest::of(&stored.bytes));
+        let is_known = {
+            let known = self.known.lock();
+            digest == known.stored || digest == known.attempted
+        };
+        let table = self.decode(&stored.bytes)?;
+        if is_known || stored.bytes.is_empty() {
+            return Ok(());
+        }
+
+        tracing::info!("the table of host owners in --claims-configmap was replaced; applying it");
+        Ok(worker.restore_owner_table(table).await?)
     }
 
     /// Returns `false` if the write must be retried. A forbidden write is retried at the next change.
-    async fn save(&self, contents: Vec<u8>) -> bool {
-        if self.stored.lock().as_ref() == Some(&contents) {
+    async fn save(&self, contents: Vec<u8>, stored: &Stored) -> bool {
+        if stored.bytes == contents {
             return true;
         }
-        let result = self.write(KEY, contents.clone()).await;
-        // A write that timed out may have succeeded.
-        *self.stored.lock() = result.is_ok().then_some(contents);
+
+        let digest = Some(Digest::of(&contents));
+        let result = self.write(KEY, contents, stored).await;
+        let mut known = self.known.lock();
+        if result.is_ok() {
+            known.stored = digest;
+        } else {
+            known.attempted = digest;
+        }
         !matches!(result, Err(Failure::Other))
     }
 
-    pub(super) async fn write(&self, key: &str, contents: Vec<u8>) -> Result<(), Failure> {
+    /// Replaces `stored`. Fails if the ConfigMap has changed since, so that nothing is overwritten unread.
+    pub(super) async fn write(&self, key: &str, contents: Vec<u8>, stored: &Stored) -> Result<(), Failure> {
         let Named { namespace, name } = &self.named;
-        let metadata =
-            ObjectMeta { namespace: Some(namespace.clone()), name: Some(name.clone()), ..ObjectMeta::default() };
+        let metadata = ObjectMeta {
+            namespace: Some(namespace.clone()),
+            name: Some(name.clone()),
+            resource_version: stored.resource_version.clone(),
+            ..ObjectMeta::default()
+        };
         let binary_data = Some(BTreeMap::from([(key.to_owned(), ByteString(contents))]));
         let map = ConfigMap { metadata, binary_data, ..ConfigMap::default() };
-        // With one manager, applying a key would remove the others.
-        let by = PatchParams::apply(&format!("scalws-controller-{key}")).force();
+
         let api = self.api();
-        let params = PatchParams::default();
-        let write = async {
-            match api.patch(name, &params, &Patch::Merge(&map)).await {
-                // RBAC can restrict creation by name only with server-side apply.
-                Err(kube::Error::Api(status)) if status.code == 404 => api.patch(name, &by, &Patch::Apply(&map)).await,
-                result => result,
-            }
-        };
-        self.call(write).await.map(drop)
+        if stored.resource_version.is_some() {
+            return self.call(api.patch(name, &PatchParams::default(), &Patch::Merge(&map))).await.map(drop);
+        }
+        // RBAC can restrict creation by name only with server-side apply. With one manager, applying a key would remove
+        // the others. Without force, it fails if somebody else has set the key meanwhile.
+        let manager = PatchParams::apply(&format!("scalws-controller-{key}"));
+        self.call(api.patch(name, &manager, &Patch::Apply(&map))).await.map(drop)
     }
 }

@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use anyhow::{Context, Result};
 use push::server_session::Role;
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use translate::{NewerFormat, STORED_FORMAT};
 
-use super::claim_store::{CHECK_INTERVAL, ClaimStore, Failure, RETRY_DELAY};
+use super::claim_store::{CHECK_INTERVAL, ClaimStore, Failure, RETRY_DELAY, Stored};
 use super::handle::WorkerHandle;
 use super::safeguards::StoredState;
 
@@ -18,18 +21,31 @@ const SETTINGS_BYTES_MAX: usize = 512 * 1024;
 /// The interval at which a follower reads the state while a rollout or a deletion is undecided.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(2);
 
-fn decode(bytes: &[u8]) -> StoredState {
+/// The JSON object that is stored.
+#[derive(Serialize, Deserialize)]
+struct Versioned<T> {
+    format: Option<u64>,
+    #[serde(flatten)]
+    state: T,
+}
+
+fn decode(bytes: &[u8]) -> Result<StoredState, NewerFormat> {
     if bytes.is_empty() {
-        return StoredState::default();
+        return Ok(StoredState::default());
     }
-    serde_json::from_slice(bytes).unwrap_or_else(|error| {
+
+    // The format is read alone, because the other fields of a newer one may have any shape.
+    let format = serde_json::from_slice::<Versioned<()>>(bytes).ok().and_then(|versioned| versioned.format);
+    NewerFormat::check(format)?;
+
+    Ok(serde_json::from_slice(bytes).unwrap_or_else(|error| {
         tracing::warn!(
             line = error.line(),
             column = error.column(),
             "failed to read the last good settings; ignoring them"
         );
         StoredState::default()
-    })
+    }))
 }
 
 /// Leaves out the largest settings if not all fit, so that one fleet cannot take the room of the others.
@@ -50,39 +66,49 @@ fn encode(state: &StoredState) -> Vec<u8> {
             stored.fleets.remove(fleet);
         }
     }
-    serde_json::to_vec(&stored).unwrap_or_default()
+    serde_json::to_vec(&Versioned { format: Some(STORED_FORMAT), state: stored }).unwrap_or_default()
 }
 
 impl ClaimStore {
     /// Reads the state, and retries until the API server responds. Returns `None` if reading is forbidden.
-    pub(crate) async fn load_state(&self) -> Option<StoredState> {
-        Some(decode(&self.read(KEY).await?))
+    ///
+    /// # Errors
+    /// Fails if the state has a newer format.
+    pub(crate) async fn load_state(&self) -> Result<Option<StoredState>> {
+        self.decode_state(self.read(KEY).await.as_ref())
+    }
+
+    fn decode_state(&self, stored: Option<&Stored>) -> Result<Option<StoredState>> {
+        stored.map(|stored| decode(&stored.bytes)).transpose().with_context(|| self.unreadable(KEY))
     }
 
     /// Writes the state whenever it changes while this replica leads, and otherwise follows what the leader writes.
+    ///
+    /// # Errors
+    /// Fails, and writes nothing more, if the stored state has a newer format.
     pub(crate) async fn sync_state(
         self: Arc<Self>,
         worker: WorkerHandle,
         mut role: watch::Receiver<Role>,
         holds_term: impl Fn() -> bool,
-    ) {
+    ) -> Result<()> {
         let mut shared = worker.shared_state.clone();
         loop {
             let stored = self.read(KEY).await;
+            let state = self.decode_state(stored.as_ref())?;
             let leads = *role.borrow_and_update() == Role::Leading;
             let own = shared.borrow_and_update().clone();
             let mut delay = CHECK_INTERVAL;
             if !leads {
                 // The promotion to leader reads the state itself.
-                if !holds_term() && worker.restore_state(stored.as_deref().map(decode)).await.is_err() {
-                    return;
+                if !holds_term() {
+                    worker.restore_state(state).await?;
                 }
                 delay = if own.awaits_leader || own.state.is_none() { FOLLOW_INTERVAL } else { delay };
             } else if let Some(bytes) = own.state.as_deref().map(encode) {
                 self.state_bytes.store(bytes.len(), Ordering::Relaxed);
-                let is_current = stored.is_none_or(|stored| stored == bytes);
-                if !is_current {
-                    let result = if holds_term() { self.write(KEY, bytes).await } else { Err(Failure::Other) };
+                if let Some(stored) = stored.filter(|stored| stored.bytes != bytes) {
+                    let result = if holds_term() { self.write(KEY, bytes, &stored).await } else { Err(Failure::Other) };
                     delay = if matches!(result, Err(Failure::Other)) { RETRY_DELAY } else { delay };
                 }
             }
@@ -111,14 +137,16 @@ impl StateFile {
         StateFile(state.join(format!("last-good-{}.json", digest.short())))
     }
 
-    pub(crate) fn load(&self) -> StoredState {
-        decode(&std::fs::read(&self.0).unwrap_or_default())
+    /// # Errors
+    /// Fails if the state has a newer format.
+    pub(crate) fn load(&self) -> Result<StoredState> {
+        decode(&std::fs::read(&self.0).unwrap_or_default()).with_context(|| format!("cannot read {}", self.0.display()))
     }
 
-    /// Writes each new state. Never returns.
-    pub(crate) async fn save_changes(self, worker: WorkerHandle) {
+    /// Writes each state that follows `loaded`. Never returns.
+    pub(crate) async fn save_changes(self, loaded: StoredState, worker: WorkerHandle) {
         let mut shared = worker.shared_state.clone();
-        let mut saved = Arc::new(self.load());
+        let mut saved = Arc::new(loaded);
         loop {
             let own = shared.borrow_and_update().state.clone();
             if let Some(own) = own.filter(|own| *own != saved) {
@@ -151,6 +179,14 @@ mod tests {
             let settings = json!({"headers": {"request": {"x": "x".repeat(kib << 10)}}});
             state.fleets.insert(fleet.to_owned(), serde_json::from_value(json!({"settings": settings})).unwrap());
         }
-        assert_eq!(Vec::from_iter(decode(&encode(&state)).fleets.into_keys()), ["a", "b", "small"]);
+        assert_eq!(Vec::from_iter(decode(&encode(&state)).unwrap().fleets.into_keys()), ["a", "b", "small"]);
+    }
+
+    #[test]
+    fn a_newer_format_is_an_error_whatever_its_other_fields_are() {
+        assert!(encode(&StoredState::default()).starts_with(br#"{"format":2,"#));
+        for newer in [r#"{"format":3}"#, r#"{"fleets":[1],"format":3,"more":{}}"#] {
+            assert!(decode(newer.as_bytes()).is_err(), "{newer}");
+        }
     }
 }

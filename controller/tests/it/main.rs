@@ -9,4 +9,5 @@ mod process;
 mod quarantine;
 mod replicas;
 #[cfg(debug_assertions)]
+mod stored_data;
 mod supervision;

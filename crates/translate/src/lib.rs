@@ -6,8 +6,9 @@
 //! - [`collections`]: maps with a deterministic order.
 //! - [`spelling`]: suggestions for misspelled names.
 //! - [`objects`]: Kubernetes types, their validation, and our CRDs.
-//! - `fleet_name`, `settings`, `owner_table`, `detached_policies`, `kept_certificates`, `fleet_shares` and
-//!   `cluster`: the input, which is all objects, the settings, and what is remembered of earlier changes.
+//! - `fleet_name`, `settings`, `stored_format`, `owner_table`, `detached_policies`, `kept_certificates`,
+//!   `fleet_shares` and `cluster`: the input, which is all objects, the settings, and what is remembered of earlier
+//!   changes.
 //! - `model`: host claims, findings, drafts and the output.
 //! - `references`: Services and Secrets as pools, certificates and policies.
 //! - `tenancy`: host ownership and budgets, across both inputs.
@@ -39,6 +40,7 @@ mod route_policy;
 mod settings;
 pub mod spelling;
 mod stages;
+mod stored_format;
 mod tenancy;
 pub mod webhook;
 mod work;
@@ -69,4 +71,5 @@ pub use references::certificate::leaf_of;
 pub use references::pool::{set_name, uses_cluster_ip};
 pub use references::route_policy::route_policy_resource;
 pub use references::subrequest::ServiceHost;
+pub use stored_format::{NewerFormat, STORED_FORMAT};
 pub use work::estimate_work;

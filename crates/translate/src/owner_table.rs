@@ -6,6 +6,7 @@ use compact_str::CompactString;
 use config::{Domain, ListenerName};
 
 use crate::fleet_name::FleetName;
+use crate::stored_format::{NewerFormat, STORED_FORMAT};
 
 /// How long a row outlasts its claims, in seconds. If a deleted class or Gateway returns, all claims return together,
 /// and the row decides between them.
@@ -14,6 +15,9 @@ const RELEASED_SECONDS: u32 = 24 * 3600;
 const RELEASED_MAX: usize = 1 << 16;
 const ID_BYTES: usize = 10;
 const ROW_BYTES: usize = ID_BYTES + 5;
+/// An encoded table begins with this and its format, as the name of a namespace without rows. No namespace has such a
+/// name, and a release that knows no formats skips it.
+const FORMAT_PREFIX: &str = "format=";
 
 /// What a row covers of its host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -126,49 +130,47 @@ impl OwnerTable {
         changed
     }
 
-    /// Returns at most `limit` bytes, and whether they hold every row that has claims.
+    /// Returns the format and as many rows as fit into `limit` bytes, and whether those are all that have claims.
     ///
     /// Namespaces share the space evenly, so one with many hosts displaces none of a smaller one.
     pub fn encode(&self, limit: usize) -> (Vec<u8>, bool) {
         let mut namespaces: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for (id, row) in &self.rows {
-            namespaces.entry(&row.namespace).or_default().push((row.is_released, id, row.since));
+            namespaces.entry(&row.namespace).or_default().push((row.is_released, *id, row.since));
         }
         let mut namespaces = Vec::from_iter(namespaces);
         namespaces.sort_by_key(|(_, rows)| std::cmp::Reverse(rows.len()));
+
         let mut bytes = Vec::new();
+        encode_namespace(&format!("{FORMAT_PREFIX}{STORED_FORMAT}"), &[], &mut bytes);
         let mut is_whole = true;
         while let Some((name, mut rows)) = namespaces.pop() {
-            let share = (limit - bytes.len()) / (namespaces.len() + 1);
+            let share = limit.saturating_sub(bytes.len()) / (namespaces.len() + 1);
             let count = rows.len().min(share.saturating_sub(1 + name.len() + 4) / ROW_BYTES);
             rows.sort_unstable();
             is_whole &= rows.drain(count..).all(|(is_released, ..)| is_released);
-            let (Ok(length), Ok(count @ 1..)) = (u8::try_from(name.len()), u32::try_from(count)) else { continue };
-            bytes.push(length);
-            bytes.extend(name.as_bytes());
-            bytes.extend(count.to_be_bytes());
-            for (is_released, id, since) in rows {
-                bytes.extend(id.0);
-                bytes.extend(since.to_be_bytes());
-                bytes.push(is_released.into());
+            if !rows.is_empty() {
+                encode_namespace(name, &rows, &mut bytes);
             }
         }
         (bytes, is_whole)
     }
 
     /// Reads the bytes of [`OwnerTable::encode`], as far as they are valid.
-    pub fn decode(mut bytes: &[u8]) -> OwnerTable {
+    ///
+    /// # Errors
+    /// Fails if they have a newer format.
+    pub fn decode(mut bytes: &[u8]) -> Result<OwnerTable, NewerFormat> {
+        let first_name = take_name(&mut &*bytes);
+        NewerFormat::check(first_name.and_then(|name| name.strip_prefix(FORMAT_PREFIX)?.parse().ok()))?;
+
         let mut table = OwnerTable::default();
         while table.decode_namespace(&mut bytes).is_some() {}
-        table
+        Ok(table)
     }
 
     fn decode_namespace(&mut self, bytes: &mut &[u8]) -> Option<()> {
-        fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
-            bytes.split_off(..N)?.try_into().ok()
-        }
-        let [length] = take(bytes)?;
-        let namespace = str::from_utf8(bytes.split_off(..usize::from(length))?).ok()?;
+        let namespace = take_name(bytes)?;
         for _ in 0..u32::from_be_bytes(take(bytes)?) {
             let id = RowId(take(bytes)?);
             let since = u32::from_be_bytes(take(bytes)?);
@@ -176,6 +178,28 @@ impl OwnerTable {
         }
         Some(())
     }
+}
+
+/// Appends a name and its rows, each given as `is_released`, the ID and `since`.
+fn encode_namespace(name: &str, rows: &[(bool, RowId, u32)], bytes: &mut Vec<u8>) {
+    let (Ok(length), Ok(count)) = (u8::try_from(name.len()), u32::try_from(rows.len())) else { return };
+    bytes.push(length);
+    bytes.extend(name.as_bytes());
+    bytes.extend(count.to_be_bytes());
+    for (is_released, id, since) in rows {
+        bytes.extend(id.0);
+        bytes.extend(since.to_be_bytes());
+        bytes.push(u8::from(*is_released));
+    }
+}
+
+fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    bytes.split_off(..N)?.try_into().ok()
+}
+
+fn take_name<'a>(bytes: &mut &'a [u8]) -> Option<&'a str> {
+    let [length] = take(bytes)?;
+    str::from_utf8(bytes.split_off(..usize::from(length))?).ok()
 }
 
 #[cfg(test)]
@@ -207,12 +231,22 @@ mod tests {
     #[test]
     fn namespaces_share_any_limit_evenly() {
         let rows: Vec<_> = (0..20).map(|id| (id, Some(["first", "other"][usize::from(id % 2)]))).collect();
-        for limit in 0..400 {
+        for limit in table(&[]).encode(0).0.len()..400 {
             let (bytes, _) = table(&rows).encode(limit);
             assert!(bytes.len() <= limit, "{limit}");
-            let decoded = OwnerTable::decode(&bytes);
+            let decoded = OwnerTable::decode(&bytes).unwrap();
             let of_first = decoded.rows.values().filter(|row| row.namespace == "first").count();
             assert!(of_first.abs_diff(decoded.rows.len() - of_first) <= 2, "{limit}");
+        }
+    }
+
+    #[test]
+    fn a_newer_format_is_an_error_whatever_follows_it() {
+        let (current, _) = table(&[(1, Some("a"))]).encode(usize::MAX);
+        assert!(current.starts_with(b"\x08format=2\0\0\0\0\x01a"));
+        assert_eq!(OwnerTable::decode(&current).unwrap().rows.len(), 1);
+        for newer in [&b"\x08format=3"[..], b"\x09format=10\xff\xff"] {
+            assert!(OwnerTable::decode(newer).is_err());
         }
     }
 

@@ -66,7 +66,7 @@ fn start(objects: &[Value]) -> Engine {
 }
 
 fn stored(engine: &Engine) -> OwnerTable {
-    OwnerTable::decode(&engine.cluster().owner_table().encode(1 << 20).0)
+    OwnerTable::decode(&engine.cluster().owner_table().encode(1 << 20).0).unwrap()
 }
 
 /// Returns a new engine with the stored table of `old`, which first sees its objects after `changes`.
@@ -261,10 +261,10 @@ fn a_namespace_with_too_many_hosts_displaces_no_other_from_the_stored_table() {
     let (bytes, is_whole) = old.cluster().owner_table().encode(100);
     assert!(bytes.len() <= 100 && !is_whole);
     for length in 0..bytes.len() {
-        OwnerTable::decode(&bytes[..length]);
+        OwnerTable::decode(&bytes[..length]).unwrap();
     }
     let mut engine = Engine::new(settings());
-    engine.restore_owner_table(&OwnerTable::decode(&bytes));
+    engine.restore_owner_table(&OwnerTable::decode(&bytes).unwrap());
     let edit = puts(&[ingress("thief", 1, &[HOST, "*.y.io"])]);
     step(&mut engine, old.cluster().iter().cloned().map(Change::Put).chain(edit).collect());
     assert_eq!([HOST, "other.y.io"].map(|host| owner(&engine, host)), ["shop", "shop"]);

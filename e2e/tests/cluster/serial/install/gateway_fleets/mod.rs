@@ -3,6 +3,7 @@
 //! The tests of the example values and of ACME continue on the same cluster, which saves starting another.
 
 mod acme;
+mod backup;
 mod examples;
 mod fixture;
 mod nightly;
