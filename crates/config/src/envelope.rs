@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::{Body, Domain, Kind, ListenerName, Match, ObjectRef, ResourceId, SecretDigest};
+use crate::{ADDITIONS, Body, Domain, Kind, ListenerName, Match, ObjectRef, ResourceId, SecretDigest, schema_version};
 
 /// An encoded resource, exactly as it is sent and hashed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,7 +129,8 @@ impl Envelope {
     /// Encodes a resource with a body.
     pub fn with_body(id: ResourceId, origin: Vec<ObjectRef>, claims: Option<Claims>, body: &Body) -> Resource {
         let raw = RawValue::from_string(body.to_json()).expect("a body that was just written is JSON");
-        let envelope = Envelope { v: body.version(), origin, claims, disabled: None, body: Some(raw) };
+        let v = schema_version(body.kind(), raw.get(), ADDITIONS);
+        let envelope = Envelope { v, origin, claims, disabled: None, body: Some(raw) };
         envelope.encode(id, body.secrets())
     }
 

@@ -4,7 +4,7 @@
 //! live. `translate` writes these types and `scalwsd` reads them, both with the same validation.
 //!
 //! - `limits`, `syntax`, `name`: individual values.
-//! - `matching`, `body`, `envelope`: the parts of a resource.
+//! - `matching`, `body`, `schema_version`, `envelope`: the parts of a resource.
 //! - `validate`, `credentials`: the checks that both sides run.
 //! - `standalone`: `scalws.yaml`, for a proxy without an agent.
 //! - `schema`: the JSON Schema of these types.
@@ -16,6 +16,7 @@ pub mod limits;
 mod matching;
 mod name;
 mod schema;
+mod schema_version;
 mod standalone;
 mod syntax;
 mod validate;
@@ -56,7 +57,6 @@ pub use credentials::ca_bundle::{CaBundleError, ParsedCaBundle, first_crl_to_exp
 pub use credentials::password;
 pub use credentials::private_key::{RSA_BITS, bit_length, load_private_key};
 pub use envelope::{Claims, Disabled, Envelope, EnvelopeError, Resource};
-pub use limits::SCHEMA_VERSION;
 pub use matching::{HeaderMatch, Match, Method, OrderKey, OrderParts, PathMatch, QueryMatch, ValueMatch};
 pub use name::id::{ResourceId, SecretDigest};
 pub use name::typed::TypedName;
@@ -65,6 +65,7 @@ pub use name::{
     ObjectRef, PolicyName, PoolName, Transport,
 };
 pub use schema::schema_json;
+pub use schema_version::{ADDITIONS, Addition, SCHEMA_VERSION, schema_version};
 pub use standalone::convert::{Standalone, StandaloneFiles};
 pub use standalone::{
     FileCertificate, FileDns, FileForward, FileHost, FileListener, FilePath, FilePool, FileRoute, FileShare,

@@ -1,7 +1,5 @@
 //! Defines the size limits of a configuration, which are checked before any expensive work.
 
-/// The highest schema version that this code can read and write.
-pub const SCHEMA_VERSION: u32 = 1;
 /// The maximum size of a resource, including envelope and body.
 pub const RESOURCE_BYTES_MAX: usize = 8 << 20;
 /// The maximum size of a body.

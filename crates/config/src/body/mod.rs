@@ -56,11 +56,6 @@ impl Body {
         }
     }
 
-    /// Returns the lowest schema version that can express this body.
-    pub fn version(&self) -> u32 {
-        1
-    }
-
     /// Serializes the body as compact JSON, which contains no byte below 0x20.
     pub fn to_json(&self) -> String {
         let text = match self {

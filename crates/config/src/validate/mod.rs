@@ -8,9 +8,9 @@ pub(crate) mod rules;
 
 use self::body::check_body;
 use self::claims::check_envelope;
-use crate::limits::{BODY_BYTES_MAX, MESSAGE_CHARS_MAX, RESOURCE_BYTES_MAX, SCHEMA_VERSION};
+use crate::limits::{BODY_BYTES_MAX, MESSAGE_CHARS_MAX, RESOURCE_BYTES_MAX};
 use crate::text::sanitize;
-use crate::{Body, Claims, Disabled, Envelope, EnvelopeError, ObjectRef, ResourceId, TypedName};
+use crate::{Body, Claims, Disabled, Envelope, EnvelopeError, ObjectRef, ResourceId, SCHEMA_VERSION, TypedName};
 
 /// A decoded resource. Its claims apply in every state.
 #[derive(Clone, Debug, PartialEq)]

@@ -32,7 +32,7 @@ pub(super) fn listeners(
     };
     let tcp = raw(options.proxy_protocol.clone(), clients.stream_idle_timeout_seconds);
     let udp = raw(Default::default(), clients.udp_idle_timeout_seconds);
-    // An older proxy rejects a listener with this field, which would take HTTPS down during an upgrade.
+    // The proxy has the same default, which is therefore not sent.
     let is_changed = clients.stream_idle_timeout_seconds != ClientSettings::default().stream_idle_timeout_seconds;
     let tls_versions = versions(&tls.versions);
     let stream_idle_ms = if is_changed { tcp.options.stream_idle_ms } else { None };
@@ -99,7 +99,7 @@ fn client_limits(settings: ClientSettings) -> ClientLimits {
     }
 }
 
-/// Returns `None` for the default, because an older proxy rejects a listener with this field.
+/// Returns `None` for the default, which the proxy has too.
 fn backend_idle_ms(settings: BackendSettings) -> Option<u64> {
     if settings == BackendSettings::default() {
         return None;
