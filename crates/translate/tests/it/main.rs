@@ -14,6 +14,7 @@ mod gateway_fleets;
 mod kept_certificates;
 mod mixed;
 mod ownership;
+mod previous_release;
 mod public_addresses;
 mod route_policies;
 mod scale;

@@ -20,7 +20,9 @@ use std::path::Path;
 use base64::Engine as _;
 use config::{Action, Body, HostTls, ListenerName, MemberSource, PathMatch, Share, State, Transport, TypedName};
 use serde_json::{Map, Value, json};
-use translate::{Change, ClusterState, Condition, Engine, GatewayStatus, Object, Severity, Translation, translate};
+use translate::{
+    Change, ClusterState, Condition, Engine, GatewayStatus, Object, Settings, Severity, Translation, translate,
+};
 
 use crate::support;
 
@@ -329,7 +331,7 @@ fn has(got: &Value, wanted: &Value) -> bool {
     }
 }
 
-fn stories(file: &Path) -> Vec<(String, Value)> {
+pub(crate) fn stories(file: &Path) -> Vec<(String, Value)> {
     let name = file.file_stem().unwrap().to_string_lossy().into_owned();
     let text = std::fs::read_to_string(file).unwrap();
     let mut shared: Map<String, Value> =
@@ -339,8 +341,7 @@ fn stories(file: &Path) -> Vec<(String, Value)> {
     several.into_iter().map(|(title, own)| (format!("{name}: {title}"), whole(own))).collect()
 }
 
-/// Translates a story, comparing the engine with the full translation as each object is added and removed.
-fn translated(name: &str, story: &Value) -> Translation {
+pub(crate) fn inputs(name: &str, story: &Value) -> (Settings, Vec<Object>) {
     let mut settings = support::settings(true, false);
     settings.allow_loopback_endpoints = story.get("loopback").is_some_and(|v| v == true);
     if story.get("inCluster").is_some() {
@@ -352,7 +353,12 @@ fn translated(name: &str, story: &Value) -> Translation {
     objects.extend(entries(story, "gatewayApi").into_iter().map(gateway_api));
     objects.extend(list(story, "ingresses").iter().map(ingress));
     let read = |value| Object::from_value(value).unwrap_or_else(|error| panic!("{name}: {error}"));
-    let objects: Vec<Object> = objects.into_iter().map(read).collect();
+    (settings, objects.into_iter().map(read).collect())
+}
+
+/// Translates a story, comparing the engine with the full translation as each object is added and removed.
+fn translated(name: &str, story: &Value) -> Translation {
+    let (settings, objects) = inputs(name, story);
     let mut cluster = ClusterState::new(settings.clone());
     for object in objects.iter() {
         cluster.apply(&Change::Put(object.clone().into()));

@@ -2,6 +2,7 @@
 
 mod exchange;
 mod manifests;
+mod record;
 mod runner;
 
 use std::collections::BTreeSet;

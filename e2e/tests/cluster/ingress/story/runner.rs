@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::exchange::{Clients, fits};
 use super::manifests::Manifests;
+use super::record::record;
 use crate::ingress::fixture::IngressFixture;
 
 /// The timeout for something that is expected not to happen. It exceeds the timeouts in the stories.
@@ -97,6 +98,9 @@ impl<'a> Runner<'a> {
             return Ok(());
         }
         let objects = state.objects(self.fixture, self.without)?;
+        if self.without.is_none() && !step.refuses() {
+            record(&objects)?;
+        }
         self.fixture.serve(&objects)?;
         for line in step.requests.replace("\n  |", " |").lines() {
             if let Err(fault) = self.clients.exchange(line) {
