@@ -18,6 +18,8 @@ use crate::cli::{TargetArguments, reference};
 pub const CHART_SELECTOR: &str = "labelSelector=app.kubernetes.io/name%3Dscalws";
 /// The namespace to search if the user cannot list Deployments cluster-wide.
 const DEFAULT_NAMESPACE: &str = "scalws-system";
+/// The number of objects per list page.
+const PAGE: usize = 250;
 /// How often the Lease is polled while a request is in flight.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -50,9 +52,28 @@ impl Installation {
 
     /// Returns every value of a controller flag.
     pub fn values_of(&self, flag: &str) -> Vec<&str> {
+        let mut values = Vec::new();
+        let mut arguments = self.arguments();
+        while let Some(argument) = arguments.next() {
+            if argument == flag {
+                values.extend(arguments.next());
+            } else {
+                values.extend(argument.strip_prefix(flag).and_then(|rest| rest.strip_prefix('=')));
+            }
+        }
+        values
+    }
+
+    /// Returns whether the controller has a flag that takes no value.
+    pub fn has(&self, flag: &str) -> bool {
+        self.arguments().any(|argument| argument == flag)
+    }
+
+    /// Leaves out the arguments of sidecars, which may have flags of the same name.
+    fn arguments(&self) -> impl Iterator<Item = &str> {
         let containers = list(&self.deployment["spec"]["template"]["spec"]["containers"]);
-        let arguments = containers.iter().flat_map(|container| list(&container["args"]));
-        arguments.filter_map(|argument| text(argument).strip_prefix(flag)?.strip_prefix('=')).collect()
+        let controller = containers.iter().filter(|container| container["name"] == "controller");
+        controller.flat_map(|container| list(&container["args"])).map(text)
     }
 }
 
@@ -64,6 +85,11 @@ pub fn text(field: &Value) -> &str {
 /// Returns an array field, or an empty slice if it is missing.
 pub fn list(field: &Value) -> &[Value] {
     field.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Encodes a query parameter value.
+pub fn escaped(text: &str) -> String {
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
 /// Returns the object's `namespace/name`.
@@ -153,6 +179,30 @@ impl Cluster {
     /// See [`Cluster::read`].
     pub async fn items(&self, path: &str) -> Result<Vec<Value>, ClientError> {
         Ok(list(&self.get(path).await?["items"]).to_vec())
+    }
+
+    /// Passes each item of a list to `visit`, one page at a time. `query` must end in `?` or `&`.
+    ///
+    /// # Errors
+    /// See [`Cluster::read`].
+    pub async fn for_each(&self, query: &str, mut visit: impl FnMut(Value)) -> Result<(), ClientError> {
+        let mut next = String::new();
+        loop {
+            let page = self.get(&format!("{query}limit={PAGE}&continue={next}")).await?;
+            for mut item in list(&page["items"]).iter().filter_map(|item| item.as_object().cloned()) {
+                // List items carry no `kind` or `apiVersion`.
+                item.insert("kind".to_owned(), text(&page["kind"]).trim_end_matches("List").into());
+                item.insert("apiVersion".to_owned(), page["apiVersion"].clone());
+                if let Some(metadata) = item.get_mut("metadata").and_then(|metadata| metadata.as_object_mut()) {
+                    metadata.remove("managedFields");
+                }
+                visit(item.into());
+            }
+            next = escaped(text(&page["metadata"]["continue"]));
+            if next.is_empty() {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns whether a SubjectAccessReview with this `spec` is allowed.

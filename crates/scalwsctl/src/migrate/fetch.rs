@@ -11,10 +11,8 @@ use super::nginx::{AmbiguousTarget, NAMES, Nginx};
 use super::{metric_users, other_gateways, placeholders, settings};
 use crate::cli::{MigrateArguments, TargetArguments};
 use crate::client::ClientError;
-use crate::client::cluster::{Cluster, list, text};
+use crate::client::cluster::{Cluster, escaped};
 
-/// The number of objects per list page.
-const PAGE: usize = 250;
 /// The maximum number of requests in flight.
 const CONCURRENCY: usize = 8;
 
@@ -70,23 +68,7 @@ struct Fetch {
 impl Fetch {
     /// `query` must end in `?` or `&`.
     async fn list(&mut self, query: &str) -> Result<(), ClientError> {
-        let mut next = String::new();
-        loop {
-            let page = self.cluster.get(&format!("{query}limit={PAGE}&continue={next}")).await?;
-            for mut item in list(&page["items"]).iter().filter_map(|item| item.as_object().cloned()) {
-                // List items carry no `kind` or `apiVersion`.
-                item.insert("kind".to_owned(), text(&page["kind"]).trim_end_matches("List").into());
-                item.insert("apiVersion".to_owned(), page["apiVersion"].clone());
-                if let Some(metadata) = item.get_mut("metadata").and_then(|metadata| metadata.as_object_mut()) {
-                    metadata.remove("managedFields");
-                }
-                self.inventory.add(item.into());
-            }
-            next = escaped(text(&page["metadata"]["continue"]));
-            if next.is_empty() {
-                return Ok(());
-            }
-        }
+        self.cluster.for_each(query, |item| self.inventory.add(item)).await
     }
 
     /// Skips a kind that is forbidden or whose CRD is not installed.
@@ -117,9 +99,4 @@ impl Fetch {
         }
         Ok(())
     }
-}
-
-/// Encodes a query parameter value.
-fn escaped(text: &str) -> String {
-    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
