@@ -37,7 +37,7 @@ Application teams can run wait, why, explain, history and routes for their names
 With a link named kubectl-scalws on the PATH, this is also `kubectl scalws`.
 
 Exit codes: 0 success, 1 failure or negative result, 2 invalid arguments or ambiguous target,
-3 updates are paused until `scalwsctl confirm`, 4 `why`, `explain`, `check` or `migrate` was inconclusive."
+3 updates are paused until `scalwsctl confirm`, 4 `why`, `explain`, `check`, `lint --cluster` or `migrate` was inconclusive."
 )]
 pub struct Arguments {
     /// The subcommand.
@@ -193,7 +193,13 @@ Exit codes: 0 written (missing.txt lists what could not be collected), 1 failed 
     #[command(
         after_help = "Templates, patches and objects with variables are not checked. The report has the commands that render them.
 
+Before an upgrade, run --cluster with the scalwsctl of the new version. It translates the objects of the cluster as that \
+version would, with the flags of the installed controller and the stored owners of hosts. It skips the objects of other \
+controllers, and only reads. It needs the right to list every kind that the controller watches, including Secrets, \
+whose data it never prints.
+
 Examples:
+  scalwsctl lint --cluster --context prod
   scalwsctl lint manifests/
   scalwsctl lint ingress.yaml policies/ -o wide
   kustomize build overlays/production | scalwsctl lint - --strict
@@ -201,8 +207,8 @@ Examples:
   scalwsctl lint . --gateway-class envoy
   scalwsctl lint examples/shop --echo --strict -o json
 
-Exit codes: 0 no errors, 1 an object would be refused or can only return errors, a policy of another gateway would be
-lost, a manifest is invalid or unreadable, or --strict failed."
+Exit codes: 0 no errors, 1 an object would be refused or can only return errors, a policy of another gateway would be \
+lost, a manifest is invalid or unreadable, or --strict failed, 4 --cluster could not read everything, or found no installation."
     )]
     Lint(LintArguments),
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.
@@ -307,11 +313,23 @@ pub enum LogFormat {
 }
 
 /// Arguments of `scalwsctl lint`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct LintArguments {
     /// Files and directories, or - for standard input.
-    #[arg(value_name = "PATH", required = true)]
+    #[arg(value_name = "PATH", required_unless_present = "cluster")]
     pub manifests: Vec<PathBuf>,
+    /// Check the objects of the installation in a cluster, as this version would serve them.
+    #[arg(long, conflicts_with_all = ["manifests", "echo", "cross_namespace_paths", "acme", "ingress_class", "gateway_class"])]
+    pub cluster: bool,
+    /// Path to the kubeconfig [default: KUBECONFIG, ~/.kube/config, or the pod's service account].
+    #[arg(long, value_name = "FILE", conflicts_with = "manifests")]
+    pub kubeconfig: Option<PathBuf>,
+    /// Kubeconfig context [default: the current context].
+    #[arg(long, value_name = "NAME", conflicts_with = "manifests")]
+    pub context: Option<String>,
+    /// Namespace of the controller [default: discovered].
+    #[arg(long, value_name = "NS", conflicts_with = "manifests", value_parser = reference::name)]
+    pub controller_namespace: Option<String>,
     /// Allow loopback endpoints, as `up --echo` does.
     #[arg(long)]
     pub echo: bool,

@@ -101,20 +101,30 @@ pub(super) fn of_unchecked(repository: &Repository) -> Vec<Finding> {
 /// What is known about the objects that translation did not find.
 pub(super) struct Absent {
     /// The objects that are in the input, but not checked.
-    pub(super) unchecked: BTreeSet<String>,
+    unchecked: BTreeSet<String>,
     /// The namespaces with a Gateway that we serve.
-    pub(super) gateway_namespaces: BTreeSet<String>,
+    gateway_namespaces: BTreeSet<String>,
+    /// Whether the input is a cluster, where a Service or Secret that was not found is really missing.
+    is_cluster: bool,
 }
 
 impl Absent {
+    pub(super) fn new(objects: &[ObjectStatus], unchecked: BTreeSet<String>, is_cluster: bool) -> Absent {
+        let gateways =
+            objects.iter().filter(|object| object.reference.starts_with("Gateway/") && !object.is_not_ours());
+        let gateway_namespaces = gateways.map(|gateway| status::namespace_of(&gateway.reference).to_owned()).collect();
+        Absent { unchecked, gateway_namespaces, is_cluster }
+    }
+
     /// Rates a message that says `Kind namespace/name does not exist`. Returns `None` for any other message, and for an
     /// object that the input must have.
-    fn level(&self, message: &str) -> Option<Level> {
+    fn level(&self, message: &str, is_refused: bool) -> Option<Level> {
         let mut words = message.split_once(" does not exist")?.0.rsplit(' ');
         let name = words.next()?;
         let kind = words.next()?;
         let (namespace, _) = name.split_once('/')?;
         match kind {
+            "Service" | "Secret" if self.is_cluster && is_refused => None,
             // These often come from a chart, or are kept outside of Git.
             "Service" | "Secret" => Some(Level::Warning),
             _ if self.unchecked.contains(&format!("{kind}/{name}")) => Some(Level::NotChecked),
@@ -130,7 +140,7 @@ pub(super) fn of_object(object: &ObjectStatus, path: &str, absent: &Absent) -> V
     if object.health() > Health::Degraded {
         return Vec::new();
     }
-    let is_refused = object.health() == Health::Refused && !lacks_only_certificates(object);
+    let is_refused = object.health() == Health::Refused && (absent.is_cluster || !lacks_only_certificates(object));
     let problems = object.reasons();
     // If no reason below explains why the object fails, each of them may.
     let is_explained = problems.iter().any(|(reason, _)| ERRORS.contains(&reason.as_str()));
@@ -138,7 +148,7 @@ pub(super) fn of_object(object: &ObjectStatus, path: &str, absent: &Absent) -> V
 
     let rate = |(reason, message): (String, String)| {
         let own_level = if must_fail || ERRORS.contains(&reason.as_str()) { Level::Error } else { Level::Warning };
-        let level = absent.level(&message).unwrap_or(own_level);
+        let level = absent.level(&message, is_refused).unwrap_or(own_level);
         let reason = if level == Level::NotChecked { REFERENCE_NOT_CHECKED } else { &reason };
         Finding::new(level, reason, path, &object.reference, message)
     };

@@ -64,7 +64,7 @@ fn finding(level: Level, path: &str, object: &Value, message: &str) -> Finding {
 }
 
 /// Returns whether an unchecked object is an Ingress whose class is ours, or is not a valid name yet.
-fn may_be_our_ingress(object: &Value, cluster: &ClusterState) -> bool {
+pub(super) fn may_be_our_ingress(object: &Value, cluster: &ClusterState) -> bool {
     if implemented_kind(object) != Some(ObjectKind::Ingress) {
         return false;
     }

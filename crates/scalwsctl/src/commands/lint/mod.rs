@@ -1,10 +1,13 @@
 //! `scalwsctl lint` translates manifests offline, and reports what would not be served as it is written.
 //!
 //! `objects` derives the status of each object, with placeholders from `secrets`. `foreign`, `typos` and `omitted` find
-//! what translation ignores. `findings` rates all problems, and `render` prints them.
+//! what translation ignores. `findings` rates all problems, and `render` prints them. With `--cluster`, the input
+//! comes from `cluster`, and the settings from `installation`.
 
+mod cluster;
 mod findings;
 mod foreign;
+mod installation;
 mod objects;
 mod omitted;
 mod render;
@@ -24,8 +27,8 @@ use serde_json::json;
 use status::{FileFindingStatus, FileStatus, ObjectStatus};
 use translate::{Change, ClusterState, INGRESS_CONTROLLER, Object, Settings, translate};
 
-use crate::cli::{ACME_NAMESPACE, LintArguments};
-use crate::exit_code::{FAILED, SUCCESS};
+use crate::cli::{ACME_NAMESPACE, LintArguments, TargetArguments};
+use crate::exit_code::{FAILED, SUCCESS, UNKNOWN};
 use crate::output::health::StatusExt as _;
 use crate::output::{print_error, sanitize, show};
 use crate::repository::{Manifest, Repository, object_id};
@@ -36,7 +39,7 @@ pub(super) use objects::status_of;
 const PORTS: (u16, u16) = (80, 443);
 
 /// The command's output.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Report {
     /// Every problem, sorted by level and reason.
     findings: Vec<Finding>,
@@ -49,6 +52,9 @@ struct Report {
     files_read: usize,
     /// The number of files without a manifest.
     other_files: usize,
+    /// The context and API server host, if the input is a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster: Option<String>,
 }
 
 impl Report {
@@ -62,12 +68,16 @@ impl Report {
 pub(super) fn run(arguments: &LintArguments) -> u8 {
     lint(arguments).unwrap_or_else(|error| {
         print_error(&sanitize(&format!("{error:#}")));
-        FAILED
+        if arguments.cluster { UNKNOWN } else { FAILED }
     })
 }
 
 fn lint(arguments: &LintArguments) -> Result<u8> {
-    let report = examine(&Repository::read(&arguments.manifests)?, arguments)?;
+    let report = if arguments.cluster {
+        examine_cluster(arguments).context("the cluster was not checked")?
+    } else {
+        examine(&Repository::read(&arguments.manifests)?, arguments)?
+    };
     show(arguments.output, &report, |wide, paint| render::text(&report, wide, paint))?;
 
     if report.has(Level::Error) {
@@ -80,11 +90,25 @@ fn lint(arguments: &LintArguments) -> Result<u8> {
     Ok(SUCCESS)
 }
 
+fn examine_cluster(arguments: &LintArguments) -> Result<Report> {
+    let target = TargetArguments {
+        kubeconfig: arguments.kubeconfig.clone(),
+        context: arguments.context.clone(),
+        controller_namespace: arguments.controller_namespace.clone(),
+        ..TargetArguments::default()
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let report = runtime.block_on(cluster::examine(&target));
+    // Do not wait for a hung DNS lookup.
+    runtime.shutdown_background();
+    report
+}
+
 fn examine(repository: &Repository, arguments: &LintArguments) -> Result<Report> {
     let mut index = index(&repository.manifests);
     let cluster = assumed_cluster(repository, &index, arguments)?;
     let translation = translate(&cluster);
-    let objects = objects::statuses(&repository.manifests, &cluster, &translation);
+    let objects = objects::statuses(repository.manifests.iter().map(|it| &it.value), &cluster, &translation);
     let files = file_errors(repository, &mut index);
 
     let mut findings = Vec::from_iter(files.iter().flat_map(|file| findings::of_file(file, repository)));
@@ -95,11 +119,19 @@ fn examine(repository: &Repository, arguments: &LintArguments) -> Result<Report>
     }
     findings.extend(omitted::find(&repository.manifests, &objects, &findings));
     findings.extend(findings::of_unchecked(repository));
-    findings.extend(nothing_checked(&objects));
+    findings.extend(nothing_checked(&objects, "for those of another class, pass --ingress-class or --gateway-class"));
     findings.sort_by(|a, b| (a.level, &a.reason).cmp(&(b.level, &b.reason)));
 
     let unused = index.ignored();
-    Ok(Report { findings, files, objects, unused, files_read: repository.files, other_files: repository.other_files })
+    Ok(Report {
+        findings,
+        files,
+        objects,
+        unused,
+        files_read: repository.files,
+        other_files: repository.other_files,
+        cluster: None,
+    })
 }
 
 /// Decodes the manifests as the controller would.
@@ -185,11 +217,8 @@ fn file_status((path, findings): (PathBuf, Vec<FileFinding>)) -> FileStatus {
 }
 
 fn object_findings(repository: &Repository, objects: &[ObjectStatus]) -> Vec<Finding> {
-    let gateways = objects.iter().filter(|object| object.reference.starts_with("Gateway/") && !object.is_not_ours());
-    let absent = Absent {
-        unchecked: repository.unchecked.iter().map(|source| object_id(&source.value)).collect(),
-        gateway_namespaces: gateways.map(|gateway| status::namespace_of(&gateway.reference).to_owned()).collect(),
-    };
+    let unchecked = repository.unchecked.iter().map(|source| object_id(&source.value)).collect();
+    let absent = Absent::new(objects, unchecked, false);
     // In reverse, so that the first definition of an object wins, as it does in the index.
     let manifests = repository.manifests.iter().rev();
     let paths: BTreeMap<_, _> = manifests.map(|it| (object_id(&it.value), display_path(&it.place.file))).collect();
@@ -199,7 +228,7 @@ fn object_findings(repository: &Repository, objects: &[ObjectStatus]) -> Vec<Fin
 }
 
 /// Warns if the input is empty, or if all its Ingresses and routes are another controller's.
-fn nothing_checked(objects: &[ObjectStatus]) -> Option<Finding> {
+fn nothing_checked(objects: &[ObjectStatus], advice: &str) -> Option<Finding> {
     let kind = |object: &ObjectStatus| object.reference.split('/').next().unwrap_or_default().to_owned();
     let routes = Vec::from_iter(objects.iter().filter(|it| kind(it) == "Ingress" || kind(it).ends_with("Route")));
     let has_ours = if routes.is_empty() {
@@ -210,7 +239,5 @@ fn nothing_checked(objects: &[ObjectStatus]) -> Option<Finding> {
     if has_ours {
         return None;
     }
-    let message =
-        "no Ingress or route was checked; for those of another class, pass --ingress-class or --gateway-class";
-    Some(Finding::new(Level::Warning, "NothingChecked", "", "", message.to_owned()))
+    Some(Finding::new(Level::Warning, "NothingChecked", "", "", format!("no Ingress or route was checked; {advice}")))
 }

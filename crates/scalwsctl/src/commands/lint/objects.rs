@@ -12,10 +12,15 @@ use translate::{
 
 use crate::client::cluster::{list, text};
 use crate::output::health::{Health, StatusExt as _};
-use crate::repository::{Manifest, implemented_kind, namespace_of, object_id};
+use crate::repository::{implemented_kind, namespace_of, object_id};
 
-/// Returns every object with a status, and every Ingress, Gateway and route of another controller.
-pub(super) fn statuses(manifests: &[Manifest], cluster: &ClusterState, translation: &Translation) -> Vec<ObjectStatus> {
+/// Returns every object with a status, and every Ingress, Gateway and route of another controller. `values`
+/// must have the JSON of the routes and ListenerSets.
+pub(super) fn statuses<'a>(
+    values: impl Iterator<Item = &'a Value> + Clone,
+    cluster: &ClusterState,
+    translation: &Translation,
+) -> Vec<ObjectStatus> {
     let mut theirs = BTreeSet::new();
     for object in cluster.iter().filter(|object| !translation.drafts.contains_key(&object.id())) {
         if object.kind() == ObjectKind::Ingress || object.kind().is_parent() || object.kind().is_route() {
@@ -24,7 +29,7 @@ pub(super) fn statuses(manifests: &[Manifest], cluster: &ClusterState, translati
     }
     // Translation ignores a ListenerSet without its Gateway, which may well be ours.
     let mut statuses = Vec::new();
-    for set in manifests.iter().map(|it| &it.value).filter(|it| implemented_kind(it) == Some(ObjectKind::ListenerSet)) {
+    for set in values.clone().filter(|it| implemented_kind(it) == Some(ObjectKind::ListenerSet)) {
         let gateway = parent_name(set, &set["spec"]["parentRef"]);
         if !theirs.contains(&format!("Gateway/{gateway}")) && theirs.remove(&object_id(set)) {
             let message = format!("spec.parentRef: Gateway {gateway} does not exist");
@@ -34,8 +39,7 @@ pub(super) fn statuses(manifests: &[Manifest], cluster: &ClusterState, translati
     }
 
     // Translation rejects a route whose Gateway has an unknown class, but the input rarely has every class.
-    let routes =
-        manifests.iter().map(|it| &it.value).filter(|it| implemented_kind(it).is_some_and(ObjectKind::is_route));
+    let routes = values.filter(|it| implemented_kind(it).is_some_and(ObjectKind::is_route));
     let their_routes = Vec::from_iter(routes.filter(|route| has_only_parents_in(route, &theirs)).map(object_id));
     theirs.extend(their_routes);
 

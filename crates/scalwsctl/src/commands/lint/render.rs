@@ -1,5 +1,7 @@
 //! Renders the report as text, with the findings grouped by cause.
 
+use std::collections::BTreeMap;
+
 use status::ObjectStatus;
 
 use super::Report;
@@ -7,14 +9,14 @@ use super::findings::{Finding, Level};
 use crate::output::health::{Health, StatusExt as _};
 use crate::output::{Paint, certificates, count, objects, sanitize};
 
-/// The number of findings that are shown for each cause, unless the output is wide.
+/// The number of findings that are shown for each cause, unless the output is wide or about a cluster.
 const EXAMPLES: usize = 3;
 
 pub(super) fn text(report: &Report, wide: bool, paint: Paint) -> String {
     let mut sections = Vec::new();
     for group in report.findings.chunk_by(|a, b| (a.level, &a.reason) == (b.level, &b.reason)) {
         if wide || group.iter().all(|finding| finding.level != Level::Skipped) {
-            sections.push(cause(group, wide, paint));
+            sections.push(cause(group, wide || report.cluster.is_some(), paint));
         }
     }
     if wide {
@@ -28,7 +30,7 @@ pub(super) fn text(report: &Report, wide: bool, paint: Paint) -> String {
 }
 
 /// Renders the findings that have one level and reason.
-fn cause(group: &[Finding], wide: bool, paint: Paint) -> String {
+fn cause(group: &[Finding], shows_all: bool, paint: Paint) -> String {
     let Some(first) = group.first() else { return String::new() };
     let level = match first.level {
         Level::Error => paint.bad("error:"),
@@ -38,7 +40,7 @@ fn cause(group: &[Finding], wide: bool, paint: Paint) -> String {
     };
     let mut lines = vec![format!("{level} {} ({})", paint.strong(&sanitize(&first.reason)), group.len())];
 
-    let shown = if wide { group.len() } else { EXAMPLES };
+    let shown = if shows_all { group.len() } else { EXAMPLES };
     for Finding { path, object, message, .. } in group.iter().take(shown) {
         let parts = [path, object, message].into_iter().filter(|part| !part.is_empty());
         lines.push(format!("  {}", Vec::from_iter(parts.map(|part| sanitize(part))).join(": ")));
@@ -72,16 +74,20 @@ fn summary(report: &Report) -> String {
         lines.push(format!("skipped: {sources} of other kinds that must be rendered or decrypted first"));
     }
 
+    // In reverse, so that the most severe finding of an object wins.
+    let worst = BTreeMap::from_iter(report.findings.iter().rev().map(|finding| (&finding.object, finding.level)));
     // An object that only lacks one that is not checked is neither refused nor degraded.
     let is_open = |object: &ObjectStatus| {
-        let worst = report.findings.iter().find(|finding| finding.object == object.reference);
-        object.health() != Health::Accepted && worst.is_some_and(|finding| finding.level == Level::NotChecked)
+        object.health() != Health::Accepted && worst.get(&object.reference) == Some(&Level::NotChecked)
     };
     let ours = Vec::from_iter(report.objects.iter().filter(|object| !object.is_not_ours() && !is_open(object)));
     let objects = |wanted: Health| ours.iter().filter(|object| object.health() == wanted).count();
+    let input = match &report.cluster {
+        Some(name) => format!("cluster {}", sanitize(name)),
+        None => count(report.files_read, "file"),
+    };
     lines.push(format!(
-        "objects in {}: {} accepted, {} not ours, {} degraded, {} refused; {}, {}, {} not checked",
-        count(report.files_read, "file"),
+        "objects in {input}: {} accepted, {} not ours, {} degraded, {} refused; {}, {}, {} not checked",
         objects(Health::Accepted),
         report.objects.iter().filter(|object| object.is_not_ours()).count(),
         objects(Health::Degraded),

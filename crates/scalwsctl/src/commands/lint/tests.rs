@@ -10,16 +10,7 @@ const INGRESS: &str = "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata
     ingressClassName: nginx\n  rules:\n  - host: a.example.com\n    http:\n      paths:\n      - {path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}\n";
 
 fn arguments() -> LintArguments {
-    LintArguments {
-        manifests: Vec::new(),
-        echo: false,
-        cross_namespace_paths: false,
-        acme: false,
-        ingress_class: vec!["scalws".to_owned()],
-        gateway_class: Vec::new(),
-        strict: false,
-        output: Format::Json,
-    }
+    LintArguments { ingress_class: vec!["scalws".to_owned()], output: Format::Json, ..LintArguments::default() }
 }
 
 pub(super) fn examine_texts(texts: &[&str]) -> Report {
@@ -102,14 +93,14 @@ fn a_mistyped_setting_of_the_fleet_is_an_error() {
 }
 
 #[test]
-fn an_invalid_or_renamed_setting_of_a_template_is_an_error_without_its_class() {
+fn an_invalid_or_unknown_setting_of_a_template_is_an_error_without_its_class() {
     let template = |spec: &str| {
         format!("apiVersion: scalws.io/v1alpha1\nkind: ProxyFleetTemplate\nmetadata: {{name: t, namespace: a}}\n{spec}")
     };
     assert!(examine_texts(&[&template("spec: {settings: {hsts: {maxAgeSeconds: 1}}}")]).is_good());
     for (spec, expected) in [
-        ("spec: {ingress: {}}", "spec.ingress: was renamed to settings"),
-        ("spec: {settings: {hsts: {maxAge: 1}}}", "was renamed to maxAgeSeconds"),
+        ("spec: {ingress: {}}", "spec.ingress: settings belong under spec.settings"),
+        ("spec: {settings: {hsts: {maxAge: 1}}}", "spec.settings.hsts.maxAge: unknown setting"),
         ("spec: {settings: {blockedSourceRanges: [x]}}", "spec.settings.blockedSourceRanges"),
     ] {
         let report = examine_texts(&[&template(spec)]);
