@@ -60,7 +60,7 @@ impl CheckRequest<'_> {
             scheme: scheme.to_owned(),
             size: size.and_then(|size| size.try_into().ok()).unwrap_or(-1),
             protocol: protocol.to_owned(),
-            body: str::from_utf8(body).unwrap_or_default().to_owned(),
+            body: body_text(body),
             raw_body: body.to_vec(),
             header_map: Some(wire::HeaderMap { headers: lines.collect() }),
         };
@@ -74,6 +74,16 @@ impl CheckRequest<'_> {
         };
         wire::CheckRequest { attributes: Some(attributes) }.encode_to_vec()
     }
+}
+
+/// Replaces each byte that is not UTF-8 with `!`, as Envoy does. U+FFFD would triple the size of a binary body.
+fn body_text(body: &[u8]) -> String {
+    let mut text = String::with_capacity(body.len());
+    for chunk in body.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().iter().map(|_| '!'));
+    }
+    text
 }
 
 fn peer(address: SocketAddr) -> wire::Peer {
@@ -170,13 +180,29 @@ mod tests {
     use crate::protocol::validate::Authority;
 
     /// Returns the attributes that the service receives.
-    fn attributes(source: &RequestSource<'_>) -> wire::AttributeContext {
+    fn attributes(source: &RequestSource<'_>, body: &[u8]) -> wire::AttributeContext {
         let (head, ()) = http::Request::new(()).into_parts();
         let budget = MatchBudget::default();
         let info = source.request_info(&head, "/", None, &budget);
         let request =
-            CheckRequest { info: &info, source, host: "a.example", namespace: "a", id: b"", body: b"", size: None };
+            CheckRequest { info: &info, source, host: "a.example", namespace: "a", id: b"", body, size: None };
         wire::CheckRequest::decode(&request.encode()[..]).unwrap().attributes.unwrap()
+    }
+
+    #[test]
+    fn bytes_that_are_not_utf_8_hide_no_other_part_of_the_body() {
+        let authority = Authority { written: "a.example".to_owned(), host: "a.example".to_owned() };
+        let options = ForwardingOptions::default();
+        let client = Hop { address: [192, 0, 2, 1].into(), https: true, port: 443 };
+        let source = RequestSource::direct(client, &authority, &options);
+        for (body, text) in [
+            ("q=DROP TABLE&x=é".as_bytes(), "q=DROP TABLE&x=é"),
+            (b"x=\xff\xfe&q=DROP TABLE", "x=!!&q=DROP TABLE"),
+            (b"q=DROP TABLE&cut=\xc3", "q=DROP TABLE&cut=!"),
+        ] {
+            let http = attributes(&source, body).request.unwrap().http.unwrap();
+            assert_eq!((http.body.as_str(), &http.raw_body[..]), (text, body));
+        }
     }
 
     #[test]
@@ -204,7 +230,7 @@ mod tests {
                 "192.0.2.1:4711 HTTP/2 spiffe://a/b",
             ),
         ] {
-            let attributes = attributes(&source);
+            let attributes = attributes(&source, b"");
             let wire::Peer { address, principal } = attributes.source.unwrap();
             let wire::SocketAddress { address, port_value } = address.unwrap().socket_address.unwrap();
             let protocol = attributes.request.unwrap().http.unwrap().protocol;
