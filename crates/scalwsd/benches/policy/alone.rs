@@ -38,6 +38,7 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
                     source: &source,
                     host: &host,
                     fragment: found.fragment.name(),
+                    route: scalwsd::snapshot::route::id(&found),
                     rewrites_path: false,
                     login_cookies: None,
                     charge: &charge,

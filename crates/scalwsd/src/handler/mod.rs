@@ -24,7 +24,7 @@ use crate::protocol::compression;
 use crate::protocol::headers::subrequest::Subrequest;
 use crate::protocol::headers::{HeaderEdits, RequestSource, request_memory};
 use crate::protocol::validate::{self, Authority, Rejection};
-use crate::snapshot::route::Action;
+use crate::snapshot::route::{self, Action};
 use crate::snapshot::{Listener, ListenerOptions, MatchedHost, Snapshot};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
 
@@ -318,7 +318,16 @@ async fn admit(
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
     let login_cookies = head.extensions.get();
     let fragment = found.fragment.name();
-    let request = PolicyInput { info, source, host: routed.host, fragment, rewrites_path, login_cookies, charge };
+    let request = PolicyInput {
+        info,
+        source,
+        host: routed.host,
+        fragment,
+        route: route::id(found),
+        rewrites_path,
+        login_cookies,
+        charge,
+    };
 
     // `None` means that the request was evicted, or that there is no memory for it to wait.
     let decided = if route.checks.policies().is_empty() {

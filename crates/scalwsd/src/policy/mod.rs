@@ -149,6 +149,15 @@ impl Policies {
     }
 }
 
+/// Identifies one match of one build of a fragment.
+#[derive(Clone, Copy, Debug)]
+pub struct RouteId {
+    /// The build of the fragment.
+    pub build: u64,
+    /// The index of the match.
+    pub claim: usize,
+}
+
 /// The input to policy evaluation.
 pub struct PolicyInput<'a> {
     /// The request, with the trusted client address and scheme.
@@ -159,6 +168,8 @@ pub struct PolicyInput<'a> {
     pub host: &'a dyn SubrequestRouter,
     /// The name of the route's fragment.
     pub fragment: &'a Name,
+    /// The route that the request has matched.
+    pub route: RouteId,
     /// Whether the route rewrites the path.
     pub rewrites_path: bool,
     /// The cookies of OIDC logins, which `info` lacks.

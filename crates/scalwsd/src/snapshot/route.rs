@@ -1,6 +1,7 @@
 //! Builds routes, which hold the policies and the action of a match.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use config::{Compression, FragmentBody, PolicyName, PoolName, ProxyProtocol, Redirect, RouteAction, UrlTemplate};
@@ -9,7 +10,7 @@ use router::{Access, Fragment, RequestInfo};
 
 use super::MatchedHost;
 use crate::forward::{Forward, Shares};
-use crate::policy::{Policies, RouteChecks, SubrequestRouter};
+use crate::policy::{Policies, RouteChecks, RouteId, SubrequestRouter};
 use crate::protocol::final_status;
 use crate::protocol::headers::{HeaderEdits, RequestSource};
 use crate::telemetry::route_metrics::FragmentSeries;
@@ -22,6 +23,16 @@ pub struct Routes {
     pub by_claim: Option<Box<[Arc<Route>]>>,
     /// The series that count the fragment's requests.
     pub series: FragmentSeries,
+    /// Differs for each build of each fragment, because an edit can give the index of a match to another path.
+    build: u64,
+}
+
+impl Routes {
+    /// Returns a new build of a fragment.
+    pub fn new(by_claim: Option<Box<[Arc<Route>]>>, series: FragmentSeries) -> Routes {
+        static BUILDS: AtomicU64 = AtomicU64::new(0);
+        Routes { by_claim, series, build: BUILDS.fetch_add(1, Ordering::Relaxed) }
+    }
 }
 
 /// The runtime form of a [`RouteAction`].
@@ -94,6 +105,11 @@ pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Arc<Route>> {
         return None;
     }
     found.fragment.payload().by_claim.as_ref()?.get(found.claim)
+}
+
+/// Returns what tells a match apart from every other that this process has loaded.
+pub fn id(found: &router::Found<'_, Routes>) -> RouteId {
+    RouteId { build: found.fragment.payload().build, claim: found.claim }
 }
 
 /// Returns what the route of a match requires of a request, or `None` if it serves none.

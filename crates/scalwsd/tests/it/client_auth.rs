@@ -1,8 +1,9 @@
 //! Tests client certificate verification, its upstream headers, and attempts to bypass it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use config::{Action, HostTls, UnknownName};
+use config::{Action, HostTls, RouteAction, UnknownName, UpstreamProtocol};
 use proxy_api::admin::codes;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -14,8 +15,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
+use crate::backend::{read_head, scripted};
 use crate::client::{H2, Reply, Tls, connect_tls, send, until, within};
-use crate::fixture::{Fixture, act, certificate_name, forward_to, host, terminate};
+use crate::fixture::{
+    Fixture, act, certificate_name, forward_to, host, policy, policy_name, pool, pool_name, terminate,
+};
 use crate::listener_options::to_echo;
 use crate::overload::MEMORY;
 
@@ -299,6 +303,34 @@ async fn backends_receive_client_certificate_headers() {
     assert!(!pem.contains(['+', ' ']), "{pem}");
     let mut stream = open(&fixture, &Tls::default().config()).await;
     assert_eq!(reported(get(&mut stream, "a.example", "/pass").await), ["", "", ""]);
+}
+
+#[tokio::test]
+async fn clients_with_different_certificates_share_no_cached_authentication() {
+    let (mut fixture, root) = (Fixture::new().await, ca("root", None));
+    let (service, calls) = scripted(|_, mut stream: TcpStream| async move {
+        read_head(&mut stream).await;
+        stream.write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").await.unwrap();
+    })
+    .await;
+    fixture.members("auth", &[&service]);
+    let cache = json!({"key": ["path"], "lifetimesMs": [[200, 3_600_000]]});
+    let login = json!({"external": {"pool": pool_name("auth"), "target": [{"text": "/"}], "cache": cache}});
+    fixture.commit([pool("auth", UpstreamProtocol::Http1), policy("login", &login)]).await;
+    let route = RouteAction { policies: vec![policy_name("login")], ..to_echo() };
+    let tls = mutual_tls(&fixture, &root.pem(), json!({"verify": "optional"}), &[]);
+    fixture.echo_on_both("a.example", tls, vec![("/", route)]).await;
+
+    // The second certificate has the subject of the first.
+    let (first, second) = (root.issue("user"), root.issue("user"));
+    let tls = Tls::default();
+    let clients = [presenting(&tls, &[&first]), presenting(&tls, &[&second]), tls.config()];
+    for (client, expected_calls) in clients.iter().zip(1..) {
+        for _ in 0..2 {
+            assert_eq!(get(&mut open(&fixture, client).await, "a.example", "/").await.status, 200);
+        }
+        assert_eq!(calls.load(Ordering::SeqCst), expected_calls);
+    }
 }
 
 #[tokio::test]

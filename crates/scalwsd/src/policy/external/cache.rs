@@ -2,18 +2,19 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use config::{AuthCache, Piece, PolicyName, Template};
-use http::header::{AUTHORIZATION, CACHE_CONTROL, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE, WWW_AUTHENTICATE};
+use http::header::{AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, SET_COOKIE, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use router::RequestInfo;
 
+use super::cache_control::{stated_lifetime_ms, varies_only_by};
 use super::response_store::{Entry, Key, Owner, ResponseStore};
-
-/// With one of these directives, a shared cache must ask again (RFC 9111 section 5.2.2).
-const NOT_REUSABLE: [&str; 5] = ["no-store", "no-cache", "private", "max-age=0", "s-maxage=0"];
+use crate::policy::RouteId;
+use crate::protocol::headers::CERTIFICATE_HEADERS;
 
 /// The runtime form of [`AuthCache`].
 pub(super) struct Cache {
@@ -41,18 +42,24 @@ impl Cache {
             Piece::Header(name) => name.parse().ok(),
             _ => None,
         });
+        let credentials = [AUTHORIZATION, PROXY_AUTHORIZATION, COOKIE].into_iter().chain(CERTIFICATE_HEADERS);
         Cache {
             store: Arc::clone(store),
             policy: policy.clone(),
             salt: rand::random(),
             key: settings.key.0.iter().map(|piece| Template(vec![piece.clone()])).collect(),
-            headers: [AUTHORIZATION, PROXY_AUTHORIZATION, COOKIE].into_iter().chain(named).collect(),
+            headers: credentials.chain(named).collect(),
             lifetimes_ms: settings.lifetimes_ms.as_slice().into(),
         }
     }
 
     /// Returns the place for the subrequest of the request `info`, or `None` if its key is empty.
-    pub(super) fn lookup(&self, info: &RequestInfo<'_>, subrequest: &Request<Bytes>) -> Option<Lookup<'_>> {
+    pub(super) fn lookup(
+        &self,
+        info: &RequestInfo<'_>,
+        route: RouteId,
+        subrequest: &Request<Bytes>,
+    ) -> Option<Lookup<'_>> {
         let pieces: Vec<String> = self.key.iter().map(|piece| info.text(piece)).collect();
         if pieces.iter().all(String::is_empty) {
             return None;
@@ -60,6 +67,9 @@ impl Cache {
 
         let mut hasher = Context::new(&SHA256);
         hasher.update(&self.salt);
+        // The paths of an Ingress share its policy, and the service may admit a user to only some of them.
+        hasher.update(&route.build.to_le_bytes());
+        hasher.update(&route.claim.to_le_bytes());
         let mut add = |bytes: &[u8]| {
             hasher.update(&bytes.len().to_le_bytes());
             hasher.update(bytes);
@@ -92,9 +102,12 @@ impl Lookup<'_> {
 
     /// Stores a response if it may be reused. Of its headers, only those in `copied` and the challenge are kept.
     pub(super) fn insert(&self, status: StatusCode, headers: &HeaderMap, copied: &[HeaderName], now_ms: u64) {
-        let Cache { store, policy, lifetimes_ms, .. } = self.cache;
-        let Some((_, lifetime_ms)) = lifetimes_ms.iter().find(|(listed, _)| *listed == status.as_u16()) else { return };
-        if headers.contains_key(SET_COOKIE) || forbids_reuse(headers) {
+        let Cache { store, policy, headers: keyed, lifetimes_ms, .. } = self.cache;
+        let Some((_, configured_ms)) = lifetimes_ms.iter().find(|(listed, _)| *listed == status.as_u16()) else {
+            return;
+        };
+        let lifetime_ms = stated_lifetime_ms(headers, SystemTime::now()).min(*configured_ms);
+        if lifetime_ms == 0 || headers.contains_key(SET_COOKIE) || !varies_only_by(headers, keyed) {
             return;
         }
 
@@ -103,18 +116,6 @@ impl Lookup<'_> {
         let kept = kept.map(|(name, value)| Some((name.clone(), HeaderValue::from_bytes(value.as_bytes()).ok()?)));
         let Some(headers) = kept.collect() else { return };
         let owner = Owner::new(policy, self.client);
-        store.insert(self.key, Entry { owner, status, headers, stored_ms: now_ms, lifetime_ms: *lifetime_ms });
+        store.insert(self.key, Entry { owner, status, headers, stored_ms: now_ms, lifetime_ms });
     }
-}
-
-fn forbids_reuse(headers: &HeaderMap) -> bool {
-    let lines = headers.get_all(CACHE_CONTROL).iter();
-    let mut directives = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
-    directives.any(|directive| {
-        // `private` and `no-cache` may list header names.
-        let name = directive.split(|byte| *byte == b'=').next().unwrap_or_default();
-        let is_listed =
-            |text: &[u8]| NOT_REUSABLE.iter().any(|it| text.trim_ascii().eq_ignore_ascii_case(it.as_bytes()));
-        is_listed(directive) || is_listed(name)
-    })
 }

@@ -1,6 +1,7 @@
 //! Implements external authentication: a request is allowed only if a subrequest succeeds.
 
 mod cache;
+mod cache_control;
 mod envoy;
 mod envoy_messages;
 mod ext_authz;
@@ -205,7 +206,7 @@ impl External {
     /// Returns the headers of a response that admits the request.
     async fn call(&self, input: &PolicyInput<'_>, auth_output: &mut AuthOutput) -> Result<HeaderMap, Denial> {
         let (pool, request) = self.subrequest(input, auth_output)?;
-        let (status, headers) = self.fetch(pool, request, &input.info).await?;
+        let (status, headers) = self.fetch(pool, request, input).await?;
 
         for cookie in headers.get_all(SET_COOKIE) {
             let header = ClientHeader { name: SET_COOKIE, value: cookie.clone(), always: self.always_set_cookie };
@@ -223,9 +224,9 @@ impl External {
         &self,
         pool: &Pool,
         request: Request<Bytes>,
-        info: &RequestInfo<'_>,
+        PolicyInput { info, route, .. }: &PolicyInput<'_>,
     ) -> Result<(StatusCode, HeaderMap), Denial> {
-        let lookup = self.cache.as_ref().and_then(|cache| cache.lookup(info, &request));
+        let lookup = self.cache.as_ref().and_then(|cache| cache.lookup(info, *route, &request));
         // A key that exceeded the budget is incomplete.
         info.budget.check()?;
         if let Some(response) = lookup.as_ref().and_then(|lookup| lookup.get(clock::now_ms())) {

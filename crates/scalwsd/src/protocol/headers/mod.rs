@@ -13,7 +13,7 @@ use http::header::{
     HeaderName, HeaderValue, SET_COOKIE, TE,
 };
 use http::{Response, Uri, Version};
-pub use request_source::{CertificateHeaders, ForwardingOptions, RequestSource};
+pub use request_source::{CERTIFICATE_HEADERS, CertificateHeaders, ForwardingOptions, RequestSource};
 
 use crate::budget::{Cost, Reservation};
 

@@ -21,6 +21,9 @@ const SSL_CLIENT_VERIFY: HeaderName = HeaderName::from_static("ssl-client-verify
 const SSL_CLIENT_SUBJECT_DN: HeaderName = HeaderName::from_static("ssl-client-subject-dn");
 const SSL_CLIENT_ISSUER_DN: HeaderName = HeaderName::from_static("ssl-client-issuer-dn");
 const SSL_CLIENT_CERT: HeaderName = HeaderName::from_static("ssl-client-cert");
+/// The headers that describe the client's certificate.
+pub const CERTIFICATE_HEADERS: [HeaderName; 4] =
+    [SSL_CLIENT_VERIFY, SSL_CLIENT_SUBJECT_DN, SSL_CLIENT_ISSUER_DN, SSL_CLIENT_CERT];
 
 /// The listener options that determine the client address and the headers of forwarded requests.
 #[derive(Debug, Default)]

@@ -255,7 +255,7 @@ fn fragment(
         None => (None, None),
     };
     let series = state.series.of_fragment(&name, routes.iter().flatten().flat_map(|route| route.services()));
-    let fragment = Fragment::new(name, claims, route::Routes { by_claim: routes, series });
+    let fragment = Fragment::new(name, claims, route::Routes::new(routes, series));
     let unbuilt = fragment.unbuilt().first().map(|u| Fault::invalid(format!("matches[{}]: {}", u.claim, u.why)));
     batch.router.push(router::Change::Fragment(fragment));
     fault.or(unbuilt).map_or(Ok(()), Err)

@@ -107,6 +107,9 @@ async fn an_empty_key_an_error_a_cookie_and_a_private_response_are_not_cached() 
         (["X-Key: a", "X-Reply: Set-Cookie: session=1"], 200),
         (["X-Key: a", "X-Reply: Cache-Control: max-age=60, Private"], 200),
         (["X-Key: a", "X-Reply: Cache-Control: no-store"], 200),
+        (["X-Key: a", "X-Reply: Expires: 0"], 200),
+        (["X-Key: a", "X-Reply: Vary: *"], 200),
+        (["X-Key: a", "X-Reply: Vary: Cookie, X-Original-URL"], 200),
         (["X-Key: a", "X-Reply: Cache-Control: private=\"X-User\""], 200),
     ] {
         let before = calls.load(Ordering::SeqCst);
@@ -114,6 +117,40 @@ async fn an_empty_key_an_error_a_cookie_and_a_private_response_are_not_cached() 
             assert_eq!(guarded.get(&headers).await.status, status, "{headers:?}");
         }
         assert_eq!(calls.load(Ordering::SeqCst), before + 2, "{headers:?}");
+    }
+}
+
+#[tokio::test]
+async fn two_paths_with_one_policy_share_no_response_even_after_an_edit_swaps_them() {
+    let (mut guarded, _) = with_cache().await;
+    let port = guarded.fixture.http;
+    let paths =
+        |paths: [&'static str; 2]| [fragment(&[port], "a.example", paths.map(|it| (it, guarded_route())).into())];
+    let visit = |path: &str| request(&format!("GET {path}"), &["X-Key: a"]);
+
+    guarded.fixture.commit(paths(["/app", "/admin"])).await;
+    assert_eq!(call_for(&guarded, &visit("/app")).await, 0);
+    assert_eq!(call_for(&guarded, &visit("/app/page")).await, 0);
+    assert_eq!(call_for(&guarded, &visit("/admin")).await, 1);
+
+    guarded.fixture.commit(paths(["/admin", "/app"])).await;
+    assert_eq!(call_for(&guarded, &visit("/admin")).await, 2);
+}
+
+#[tokio::test]
+async fn a_response_that_varies_only_by_the_key_is_reused() {
+    let (guarded, _) = with_cache().await;
+    let request = request("GET /", &["X-Key: a", "X-Reply: Vary: authorization, X-Key,Accept-Encoding"]);
+    assert_eq!([call_for(&guarded, &request).await, call_for(&guarded, &request).await], [0, 0]);
+}
+
+#[tokio::test]
+async fn the_shorter_of_the_stated_and_the_configured_lifetime_counts() {
+    for (configured_ms, stated) in [(3_600_000, "max-age=1"), (50, "max-age=3600")] {
+        let (mut guarded, _) = with_cache().await;
+        guarded.set_policy(cached(configured_ms)).await;
+        let request = request("GET /", &["X-Key: a", &format!("X-Reply: Cache-Control: {stated}")]);
+        within(async { while call_for(&guarded, &request).await == 0 {} }).await;
     }
 }
 
