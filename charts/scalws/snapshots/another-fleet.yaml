@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -35,7 +35,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -55,7 +55,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -69,7 +69,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 - apiGroups: [""]
@@ -86,7 +86,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: edge-default-ca-bundle}
 subjects:
@@ -101,7 +101,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: proxy
 spec:
@@ -124,7 +124,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: proxy
 spec:
@@ -143,7 +143,7 @@ spec:
       labels:
         app.kubernetes.io/name: scalws
         app.kubernetes.io/instance: edge
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: proxy
     spec:
@@ -160,7 +160,7 @@ spec:
           value: "0"
       containers:
       - name: scalwsd
-        image: localhost/scalws-proxy:0.1.0
+        image: localhost/scalws-proxy:0.3.0
         imagePullPolicy: IfNotPresent
         command: [/usr/local/bin/scalwsd]
         args:
@@ -216,7 +216,7 @@ spec:
         - {name: volume, mountPath: /run/scalws}
         - {name: request-buffer, mountPath: /var/cache/scalws}
       - name: agent
-        image: localhost/scalws-proxy:0.1.0
+        image: localhost/scalws-proxy:0.3.0
         imagePullPolicy: IfNotPresent
         command: [/usr/local/bin/scalws-agent]
         args:
@@ -280,7 +280,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   controller: scalws.io/ingress-controller
@@ -295,7 +295,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: edge
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   workload: {kind: Deployment, name: edge-default}

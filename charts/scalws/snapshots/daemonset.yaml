@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -28,7 +28,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -41,7 +41,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 ---
 # Source: scalws/templates/rbac.yaml
@@ -53,7 +53,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 # Backends, certificates, CA bundles, credentials, header ConfigMaps and namespace labels.
@@ -113,7 +113,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -127,7 +127,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -141,7 +141,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
@@ -156,7 +156,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 # Publishes the CA bundle and the token. The admission policy of the same name denies any other change.
@@ -173,7 +173,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
 subjects:
@@ -187,7 +187,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-webhook}
 subjects:
@@ -202,7 +202,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 # Leader election.
@@ -239,7 +239,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 # Finds the controllers and the leader.
@@ -276,7 +276,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 - apiGroups: [""]
@@ -293,7 +293,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controller}
 subjects:
@@ -308,7 +308,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-tenants}
 subjects:
@@ -324,7 +324,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: controller
 spec:
@@ -348,7 +348,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: proxy
 spec:
@@ -373,7 +373,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -392,7 +392,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -411,7 +411,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: proxy
 spec:
@@ -427,7 +427,7 @@ spec:
       labels:
         app.kubernetes.io/name: scalws
         app.kubernetes.io/instance: scalws
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: proxy
     spec:
@@ -446,7 +446,7 @@ spec:
           value: "0"
       containers:
       - name: scalwsd
-        image: localhost/scalws-proxy:0.1.0
+        image: localhost/scalws-proxy:0.3.0
         imagePullPolicy: IfNotPresent
         command: [/usr/local/bin/scalwsd]
         args:
@@ -504,7 +504,7 @@ spec:
         - {name: volume, mountPath: /run/scalws}
         - {name: request-buffer, mountPath: /var/cache/scalws}
       - name: agent
-        image: localhost/scalws-proxy:0.1.0
+        image: localhost/scalws-proxy:0.3.0
         imagePullPolicy: IfNotPresent
         command: [/usr/local/bin/scalws-agent]
         args:
@@ -568,7 +568,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: controller
 spec:
@@ -587,7 +587,7 @@ spec:
       labels:
         app.kubernetes.io/name: scalws
         app.kubernetes.io/instance: scalws
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: controller
     spec:
@@ -600,7 +600,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: controller
-        image: localhost/scalws-controller:0.1.0
+        image: localhost/scalws-controller:0.3.0
         imagePullPolicy: IfNotPresent
         args:
         - --source=cluster
@@ -678,7 +678,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {ingressclass.kubernetes.io/is-default-class: "true"}
 spec:
@@ -695,7 +695,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 ---
 # Source: scalws/templates/fleet.yaml
@@ -707,7 +707,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   workload: {kind: DaemonSet, name: scalws-default}
@@ -732,7 +732,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   failurePolicy: Fail
@@ -756,7 +756,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   failurePolicy: Fail
@@ -786,7 +786,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   policyName: scalws-system-scalws-ingress-status
@@ -800,7 +800,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   policyName: scalws-system-scalws-webhook
@@ -815,7 +815,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 webhooks:
 - name: fleets.validate.scalws.io
@@ -832,8 +832,8 @@ webhooks:
   - name: same-release
     expression: >-
       object.metadata.?labels[?"app.kubernetes.io/name"].orValue("") != "scalws" ||
-      object.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0" &&
-      (oldObject == null || oldObject.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0")
+      object.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.3.0" &&
+      (oldObject == null || oldObject.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.3.0")
 - name: ingresses.validate.scalws.io
   admissionReviewVersions: [v1]
   clientConfig:

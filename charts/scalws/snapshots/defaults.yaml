@@ -10,7 +10,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -45,7 +45,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -71,7 +71,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -90,7 +90,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -110,7 +110,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -123,7 +123,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 ---
 # Source: scalws/templates/rbac.yaml
@@ -135,7 +135,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 # Backends, certificates, CA bundles, credentials, header ConfigMaps and namespace labels.
@@ -208,7 +208,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -222,7 +222,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -237,7 +237,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
@@ -252,7 +252,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 # Publishes the CA bundle and the token. The admission policy of the same name denies any other change.
@@ -269,7 +269,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
 subjects:
@@ -283,7 +283,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-webhook}
 subjects:
@@ -298,7 +298,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 # Leader election.
@@ -335,7 +335,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 # Finds the controllers and the leader.
@@ -372,7 +372,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 rules:
 - apiGroups: [""]
@@ -389,7 +389,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controller}
 subjects:
@@ -404,7 +404,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-tenants}
 subjects:
@@ -420,7 +420,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: controller
 spec:
@@ -444,7 +444,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: proxy
 spec:
@@ -467,7 +467,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -486,7 +486,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -505,7 +505,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: controller
 spec:
@@ -524,7 +524,7 @@ spec:
       labels:
         app.kubernetes.io/name: scalws
         app.kubernetes.io/instance: scalws
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: controller
     spec:
@@ -537,7 +537,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: controller
-        image: localhost/scalws-controller:0.1.0
+        image: localhost/scalws-controller:0.3.0
         imagePullPolicy: IfNotPresent
         args:
         - --source=cluster
@@ -614,7 +614,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: proxy
 spec:
@@ -633,7 +633,7 @@ spec:
       labels:
         app.kubernetes.io/name: scalws
         app.kubernetes.io/instance: scalws
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: proxy
     spec:
@@ -650,7 +650,7 @@ spec:
           value: "0"
       containers:
       - name: scalwsd
-        image: localhost/scalws-proxy:0.1.0
+        image: localhost/scalws-proxy:0.3.0
         imagePullPolicy: IfNotPresent
         command: [/usr/local/bin/scalwsd]
         args:
@@ -706,7 +706,7 @@ spec:
         - {name: volume, mountPath: /run/scalws}
         - {name: request-buffer, mountPath: /var/cache/scalws}
       - name: agent
-        image: localhost/scalws-proxy:0.1.0
+        image: localhost/scalws-proxy:0.3.0
         imagePullPolicy: IfNotPresent
         command: [/usr/local/bin/scalws-agent]
         args:
@@ -770,7 +770,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   controller: scalws.io/ingress-controller
@@ -786,7 +786,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 ---
 # Source: scalws/templates/fleet.yaml
@@ -798,7 +798,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   workload: {kind: Deployment, name: scalws-default}
@@ -822,7 +822,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   failurePolicy: Fail
@@ -846,7 +846,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   failurePolicy: Fail
@@ -876,7 +876,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   policyName: scalws-system-scalws-ingress-status
@@ -890,7 +890,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   policyName: scalws-system-scalws-webhook
@@ -905,7 +905,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 webhooks:
 - name: fleets.validate.scalws.io
@@ -922,8 +922,8 @@ webhooks:
   - name: same-release
     expression: >-
       object.metadata.?labels[?"app.kubernetes.io/name"].orValue("") != "scalws" ||
-      object.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0" &&
-      (oldObject == null || oldObject.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0")
+      object.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.3.0" &&
+      (oldObject == null || oldObject.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.3.0")
 - name: ingresses.validate.scalws.io
   admissionReviewVersions: [v1]
   clientConfig:

@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
   annotations: {helm.sh/resource-policy: keep}
@@ -24,7 +24,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -65,7 +65,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -95,7 +95,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -115,7 +115,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -137,7 +137,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 automountServiceAccountToken: false
@@ -151,7 +151,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 ---
@@ -164,7 +164,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 data:
@@ -179,7 +179,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     grafana_dashboard: "1"
@@ -196,7 +196,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
@@ -215,7 +215,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
@@ -295,7 +295,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
@@ -314,7 +314,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -329,7 +329,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -345,7 +345,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -361,7 +361,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
@@ -379,7 +379,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller-cluster-scoped}
@@ -394,7 +394,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-webhook}
@@ -411,7 +411,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
@@ -426,7 +426,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
@@ -464,7 +464,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
@@ -502,7 +502,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 rules:
@@ -520,7 +520,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controller}
@@ -536,7 +536,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-per-gateway}
@@ -552,7 +552,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-per-gateway}
@@ -568,7 +568,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
@@ -584,7 +584,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
@@ -600,7 +600,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: scalws-system-scalws-controller}
@@ -616,7 +616,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-controller}
@@ -632,7 +632,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-tenants}
@@ -649,7 +649,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     app.kubernetes.io/component: controller
@@ -674,7 +674,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     app.kubernetes.io/component: proxy
@@ -713,7 +713,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     app.kubernetes.io/component: proxy
@@ -749,7 +749,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -769,7 +769,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -789,7 +789,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     app.kubernetes.io/component: controller
@@ -809,7 +809,7 @@ spec:
       labels:
         app.kubernetes.io/name: scalws
         app.kubernetes.io/instance: scalws
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
         example.com/owner: platform
         app.kubernetes.io/component: controller
@@ -970,7 +970,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     app.kubernetes.io/component: proxy
@@ -990,7 +990,7 @@ spec:
       labels:
         app.kubernetes.io/name: scalws
         app.kubernetes.io/instance: scalws
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
         example.com/owner: platform
         app.kubernetes.io/component: proxy
@@ -1280,7 +1280,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -1316,7 +1316,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -1331,7 +1331,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -1346,7 +1346,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -1363,7 +1363,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 ---
@@ -1376,7 +1376,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     release: prometheus
@@ -1412,7 +1412,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     release: prometheus
@@ -1470,7 +1470,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     release: prometheus
@@ -1855,7 +1855,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -1900,7 +1900,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -1976,7 +1976,7 @@ spec:
       labels:
         app.kubernetes.io/name: scalws
         app.kubernetes.io/instance: scalws
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
         example.com/owner: platform
         app.kubernetes.io/component: gateway-proxy
@@ -2228,7 +2228,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
     release: prometheus
@@ -2261,7 +2261,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -2291,7 +2291,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -2333,7 +2333,7 @@ spec:
       variables.old.?spec.?template.?metadata.orValue({})]]
   - name: labels
     expression: >-
-      {"app.kubernetes.io/component": dyn("gateway-proxy"), "app.kubernetes.io/instance": dyn("scalws"), "app.kubernetes.io/managed-by": dyn("scalws-controller"), "app.kubernetes.io/name": dyn("scalws"), "app.kubernetes.io/version": dyn("0.1.0"), "example.com/owner": dyn("platform"), "scalws.io/gateway-fleet": dyn(variables.name), "tier": dyn("edge")}
+      {"app.kubernetes.io/component": dyn("gateway-proxy"), "app.kubernetes.io/instance": dyn("scalws"), "app.kubernetes.io/managed-by": dyn("scalws-controller"), "app.kubernetes.io/name": dyn("scalws"), "app.kubernetes.io/version": dyn("0.3.0"), "example.com/owner": dyn("platform"), "scalws.io/gateway-fleet": dyn(variables.name), "tier": dyn("edge")}
   - name: serviceAnnotations
     expression: >-
       variables.isInternal ? dyn({"example.com/network": dyn("private"), "note": dyn("private")}) :
@@ -2522,7 +2522,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -2547,7 +2547,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -2578,7 +2578,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -2593,7 +2593,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -2608,7 +2608,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -2623,7 +2623,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 spec:
@@ -2639,7 +2639,7 @@ metadata:
   labels:
     app.kubernetes.io/name: scalws
     app.kubernetes.io/instance: scalws
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     example.com/owner: platform
 webhooks:
@@ -2659,8 +2659,8 @@ webhooks:
   - name: same-release
     expression: >-
       object.metadata.?labels[?"app.kubernetes.io/name"].orValue("") != "scalws" ||
-      object.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0" &&
-      (oldObject == null || oldObject.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.1.0")
+      object.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.3.0" &&
+      (oldObject == null || oldObject.metadata.?labels[?"app.kubernetes.io/version"].orValue("") == "0.3.0")
 - name: ingresses.validate.scalws.io
   admissionReviewVersions: [v1]
   clientConfig:
