@@ -5,6 +5,7 @@
 //! - `tests/cluster` adds Kubernetes ([`cluster`]), controller [`replicas`] and host faults ([`machine`]).
 //! - [`acme`] runs a real ACME CA for the tests of automatic certificates.
 //! - [`outage`] injects faults into the installed charts, for both the tests and a benchmark.
+//! - [`stored_formats`] records what a release stores, and opens it with another.
 //! - `bin/bench` measures a controller with a [`swarm`] of in-process agents.
 
 pub mod acme;
@@ -21,5 +22,6 @@ pub mod replicas;
 pub mod secrets;
 pub mod shop;
 pub mod sim;
+pub mod stored_formats;
 pub mod swarm;
 pub mod traffic;

@@ -21,6 +21,7 @@ mod private_files;
 mod serial;
 mod status_accuracy;
 mod status_writes;
+mod stored_rate_limits;
 mod telemetry;
 mod tenants;
 mod top;
