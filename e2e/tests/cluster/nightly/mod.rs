@@ -13,3 +13,4 @@ mod outage;
 mod quick_start;
 mod release_artifacts;
 mod soak;
+mod upgrade;
