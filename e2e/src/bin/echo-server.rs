@@ -1,4 +1,6 @@
 //! This backend for test pods echoes requests on port 8080 as `$SERVICE` and `$POD`, and drains on SIGTERM.
+//!
+//! It can also stand in for an authentication service: a request with `Cookie: denied-by=$SERVICE` gets 401.
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
@@ -6,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use http::HeaderValue;
-use http::header::CONNECTION;
+use http::header::{CONNECTION, COOKIE};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
@@ -46,10 +48,14 @@ async fn main() -> Result<()> {
 
 async fn serve(stream: TcpStream, endpoint: Endpoint) {
     let _ = stream.set_nodelay(true);
-    let service = service_fn(move |request| {
+    let service = service_fn(move |request: http::Request<_>| {
         let endpoint = endpoint.clone();
         async move {
+            let is_denied = is_denied(request.headers(), &endpoint);
             let mut response = respond(request, &endpoint).await;
+            if is_denied {
+                *response.status_mut() = StatusCode::UNAUTHORIZED;
+            }
             if DRAINING.load(Ordering::Relaxed) {
                 response.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
             }
@@ -59,4 +65,8 @@ async fn serve(stream: TcpStream, endpoint: Endpoint) {
     // Client disconnects are expected.
     let _ =
         auto::Builder::new(TokioExecutor::new()).serve_connection_with_upgrades(TokioIo::new(stream), service).await;
+}
+
+fn is_denied(headers: &HeaderMap, endpoint: &Endpoint) -> bool {
+    headers.get(COOKIE).is_some_and(|cookie| *cookie == format!("denied-by={}", endpoint.service))
 }

@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use http::response::Parts;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::{http1, http2};
@@ -16,10 +17,11 @@ use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::sign::SingleCertAndKey;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::{FailureKind, Protocol, Target, websocket};
+use super::{Expected, FailureKind, Protocol, Target, websocket};
 
 /// The server certificates that a handshake may currently present.
 #[derive(Clone, Debug, Default)]
@@ -74,7 +76,10 @@ impl Sender {
     pub(super) async fn request(&mut self, target: &Target) -> Result<(), FailureKind> {
         let broken = |error: hyper::Error| FailureKind::Reset(error.to_string());
         let body = Full::from(if target.method == Method::POST { "quantity=1" } else { "" });
-        let request = Request::builder().method(&target.method);
+        let mut request = Request::builder().method(&target.method);
+        for (name, value) in &target.headers {
+            request = request.header(name, value);
+        }
         let response = match self {
             Sender::Http1(sender) => {
                 let request = request.uri(&target.path).header(http::header::HOST, &target.host).body(body);
@@ -95,13 +100,14 @@ impl Sender {
                 )?
             }
         };
-        if target.protocol == Protocol::WebSocket {
+        if target.protocol == Protocol::WebSocket && target.expected == Expected::Backend {
             return websocket::echo(response).await;
         }
         let (head, body) = response.into_parts();
         let body = body.collect().await.map_err(broken)?.to_bytes();
-        if head.status != StatusCode::OK {
-            return Err(FailureKind::Status(head.status.as_u16()));
+        check_head(&head, target)?;
+        if target.expected != Expected::Backend {
+            return Ok(());
         }
         // The echo servers return pretty-printed JSON.
         let text = String::from_utf8_lossy(&body);
@@ -112,6 +118,25 @@ impl Sender {
             Err(FailureKind::WrongBackend(service.to_owned()))
         }
     }
+}
+
+fn check_head(head: &Parts, target: &Target) -> Result<(), FailureKind> {
+    let has_expected_status = match target.expected {
+        Expected::Backend => head.status == StatusCode::OK,
+        Expected::Status(status) => head.status == status,
+        Expected::Closed => false,
+    };
+    if !has_expected_status {
+        return Err(FailureKind::Status(head.status.as_u16()));
+    }
+
+    for (name, value) in &target.response_headers {
+        let actual = head.headers.get(name);
+        if actual != Some(value) {
+            return Err(FailureKind::WrongHeader(format!("{name}: {actual:?}")));
+        }
+    }
+    Ok(())
 }
 
 /// Opens a connection. The caller must poll the returned driver.
@@ -128,6 +153,9 @@ pub(super) async fn open(target: &Target, tls: &Arc<ClientConfig>) -> Result<(Se
     let mut tls = Arc::clone(tls);
     if target.protocol == Protocol::Http2 {
         Arc::make_mut(&mut tls).alpn_protocols = vec![b"h2".to_vec()];
+    }
+    if let Some(certificate) = &target.client_certificate {
+        Arc::make_mut(&mut tls).client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(Arc::clone(certificate)));
     }
     let stream = TlsConnector::from(tls).connect(name, stream).await.map_err(|error| match error.kind() {
         io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe => {

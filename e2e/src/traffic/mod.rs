@@ -15,9 +15,10 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use http::Method;
+use http::{HeaderMap, Method, StatusCode};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
+use rustls::sign::CertifiedKey;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
@@ -40,7 +41,18 @@ pub enum Protocol {
     WebSocket,
 }
 
-/// A request and its expected backends.
+/// The outcome with which a request succeeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expected {
+    /// A response from one of the target's Services, or the echo over a WebSocket.
+    Backend,
+    /// A response with this status, such as a denial or a redirect.
+    Status(StatusCode),
+    /// A connection that is accepted and then closed without a response, as for a missing client certificate.
+    Closed,
+}
+
+/// A request and its expected outcome.
 #[derive(Clone, Debug)]
 pub struct Target {
     /// The application protocol.
@@ -59,19 +71,58 @@ pub struct Target {
     pub tls: Option<AllowedCertificates>,
     /// The `namespace/name` of each Service that may respond.
     pub services: Vec<String>,
+    /// Further request headers.
+    pub headers: HeaderMap,
+    /// The certificate that the client presents if the server asks for one.
+    pub client_certificate: Option<Arc<CertifiedKey>>,
+    /// The outcome with which the request succeeds.
+    pub expected: Expected,
+    /// Headers that the response must have, unless it upgrades the connection.
+    pub response_headers: HeaderMap,
 }
 
 impl Target {
     /// Returns a target for `/` over HTTP.
     pub fn http(port: u16, host: &str, services: &[&str]) -> Target {
-        let services = services.iter().map(|service| (*service).to_owned()).collect();
-        let (protocol, method, address) = (Protocol::Http1, Method::GET, Ipv4Addr::LOCALHOST.into());
-        Target { protocol, method, address, port, host: host.to_owned(), path: "/".to_owned(), tls: None, services }
+        Target {
+            protocol: Protocol::Http1,
+            method: Method::GET,
+            address: Ipv4Addr::LOCALHOST.into(),
+            port,
+            host: host.to_owned(),
+            path: "/".to_owned(),
+            tls: None,
+            services: services.iter().map(|service| (*service).to_owned()).collect(),
+            headers: HeaderMap::new(),
+            client_certificate: None,
+            expected: Expected::Backend,
+            response_headers: HeaderMap::new(),
+        }
     }
 
     /// Returns a target for `/` over HTTPS.
     pub fn https(port: u16, host: &str, services: &[&str], trusted: &AllowedCertificates) -> Target {
         Target { tls: Some(trusted.clone()), ..Target::http(port, host, services) }
+    }
+
+    /// Sends this request once, on a new connection.
+    pub async fn send(&self, timeout: Duration) -> Result<(), FailureKind> {
+        let exchange = async {
+            let (mut sender, driver) = client::open(self, &client::tls()).await?;
+            tokio::spawn(driver);
+            sender.request(self).await
+        };
+        let result = tokio::time::timeout(timeout, exchange).await;
+        self.accept_expected_close(result.unwrap_or(Err(FailureKind::Timeout)))
+    }
+
+    /// With TLS 1.3, a client learns of a rejected handshake only when it sends or reads, so the failure varies.
+    fn accept_expected_close(&self, result: Result<(), FailureKind>) -> Result<(), FailureKind> {
+        let was_closed = matches!(result, Err(FailureKind::Reset(_) | FailureKind::Tls(_) | FailureKind::Unsent));
+        if was_closed && self.expected == Expected::Closed {
+            return Ok(());
+        }
+        result
     }
 }
 
@@ -245,7 +296,7 @@ impl Run {
         let result = tokio::time::timeout(self.plan.limit, self.exchange(number, connection_use)).await;
         let ended = self.began.elapsed();
         let mut report = self.report.lock();
-        match result.unwrap_or(Err(FailureKind::Timeout)) {
+        match target.accept_expected_close(result.unwrap_or(Err(FailureKind::Timeout))) {
             Ok(()) => report.record_response(connection_use, target.tls.is_some(), ended.saturating_sub(began)),
             Err(kind) => {
                 let after = self.phase.lock().clone();
@@ -257,6 +308,7 @@ impl Run {
                     method: target.method.clone(),
                     address: target.address,
                     host: target.host.clone(),
+                    path: target.path.clone(),
                     phase,
                     after,
                 });

@@ -25,8 +25,10 @@ pub enum FailureKind {
     Reset(String),
     /// The connection closed before the request was sent, so it can be retried.
     Unsent,
-    /// The status was not 200.
+    /// The status was not the expected one.
     Status(u16),
+    /// The response lacked the expected value of this header.
+    WrongHeader(String),
     /// An unexpected Service responded.
     WrongBackend(String),
     /// The request timed out.
@@ -54,6 +56,8 @@ pub struct FailedRequest {
     pub address: IpAddr,
     /// The target host.
     pub host: String,
+    /// The target path.
+    pub path: String,
     /// The test phase when it started.
     pub phase: Arc<str>,
     /// The test phase when it failed.
@@ -171,6 +175,7 @@ mod tests {
             method: Method::GET,
             address: [127, 0, 0, 1].into(),
             host: String::new(),
+            path: String::new(),
             phase: "a".into(),
             after: "b".into(),
         };
