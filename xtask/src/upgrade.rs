@@ -1,4 +1,4 @@
-//! Builds the earlier commit that the nightly upgrade test starts from.
+//! Builds the previous release, which the nightly upgrade test starts from.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,19 +8,17 @@ use anyhow::{Context, Result};
 use crate::command::{self, cargo, program_at_root};
 use crate::repository;
 
-/// The commit to upgrade from while there is no earlier release. It is the first whose proxy has the flags and probes that
-/// the chart uses, which an upgrade in two steps needs.
-const BEFORE_FIRST_RELEASE: &str = "ba60ff221d4506edec6d4811dd29a6d1e9695d6e";
+/// The commit of 0.2.0. It changes only when a new version begins, and never to get past a failure of the test.
+const PREVIOUS_RELEASE: &str = "f9b0b99692c4e9d9ce058100cfc6d235b053b872";
 
-/// Unpacks and builds `revision`, by default the last release before `HEAD`. Returns the root of its tree, whose debug
-/// binaries are in `target/debug`.
+/// Unpacks and builds `revision`, by default the previous release. Returns the root of its tree, whose debug binaries
+/// are in `target/debug`.
 pub(crate) fn build(revision: Option<&str>) -> Result<PathBuf> {
     let git = |arguments: &[&str]| command::output(program_at_root("git", arguments)).map(|out| out.trim().to_owned());
-    let last_release = git(&["describe", "--tags", "--abbrev=0", "--match=v[0-9]*", "HEAD^"]).ok();
-    let revision = revision.or(last_release.as_deref()).unwrap_or(BEFORE_FIRST_RELEASE);
+    let revision = revision.unwrap_or(PREVIOUS_RELEASE);
     let commit = git(&["rev-parse", "--verify", &format!("{revision}^{{commit}}")])
-        .with_context(|| format!("{revision} is not a commit of this clone; it needs the full history and the tags"))?;
-    eprintln!("upgrading from {}", git(&["describe", "--tags", "--always", &commit])?);
+        .with_context(|| format!("{revision} is not a commit of this clone; it needs the full history"))?;
+    eprintln!("upgrading from {commit}");
 
     let tree = repository::target().join("upgrade").join(&commit);
     fs::create_dir_all(&tree)?;

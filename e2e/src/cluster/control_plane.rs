@@ -254,7 +254,9 @@ impl ControlPlane {
         self.load_image("hello", &self.programs.join("images/hello"), false)
     }
 
-    fn load_image(&self, name: &str, root: &Path, with_libraries: bool) -> Result<()> {
+    /// Packs the directory `root` into the image `localhost/NAME:1`, which runs `/NAME`, and loads it on every node.
+    /// `with_libraries` adds the shared libraries that this program needs.
+    pub fn load_image(&self, name: &str, root: &Path, with_libraries: bool) -> Result<()> {
         let mut make = script("image.sh", &self.programs, self.state.path());
         make.env("WITH_LIBS", if with_libraries { "1" } else { "0" });
         make.arg(format!("localhost/{name}:1")).arg(root).arg(format!("/{name}"));

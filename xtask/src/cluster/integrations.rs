@@ -13,9 +13,10 @@ use crate::{command, repository};
 type Build = fn() -> Result<()>;
 
 /// The name of each test module, and the build of the program that it needs.
-pub(crate) const BUILDS: [(&str, Build); 5] = [
+pub(crate) const BUILDS: [(&str, Build); 6] = [
     ("oidc_provider", oidc_provider),
     ("coraza", firewall),
+    ("upgrade", firewall),
     ("external_dns", external_dns),
     ("flagger", flagger),
     ("argo_rollouts", argo_rollouts),
