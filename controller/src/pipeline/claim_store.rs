@@ -1,6 +1,6 @@
 //! Stores the owner table in `--claims-configmap`, for the next leader (ADR 0015).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -49,8 +49,21 @@ impl std::fmt::Debug for ClaimStore {
 struct KnownTables {
     /// The last one that was read or written.
     stored: Option<Digest>,
-    /// That of the last failed write, which may have succeeded nevertheless.
-    attempted: Option<Digest>,
+    /// Those of the writes that have failed since, one of which may still arrive.
+    attempted: BTreeSet<Digest>,
+}
+
+impl KnownTables {
+    /// Notes the table that is now stored, and returns whether it was known.
+    fn found(&mut self, digest: Digest) -> bool {
+        if self.stored == Some(digest) {
+            return true;
+        }
+
+        // The failed writes were conditional on an earlier version, so none can arrive any more.
+        self.stored = Some(digest);
+        std::mem::take(&mut self.attempted).contains(&digest)
+    }
 }
 
 /// The value of one key, as it was read. It is empty if the key is missing.
@@ -138,13 +151,12 @@ impl ClaimStore {
     /// Fails if the table has a newer format. Without the owners, a host could go to the wrong namespace.
     pub(crate) async fn load(&self) -> Result<OwnerTable> {
         let Some(stored) = self.read(KEY).await else { return Ok(OwnerTable::default()) };
+        self.known.lock().found(Digest::of(&stored.bytes));
         self.decode(&stored.bytes)
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<OwnerTable> {
-        let table = OwnerTable::decode(bytes).with_context(|| self.unreadable(KEY))?;
-        *self.known.lock() = KnownTables { stored: Some(Digest::of(bytes)), attempted: None };
-        Ok(table)
+        OwnerTable::decode(bytes).with_context(|| self.unreadable(KEY))
     }
 
     /// Writes the table whenever it changes while this replica leads. `holds_term` is checked before each write.
@@ -197,18 +209,15 @@ impl ClaimStore {
 
     /// Applies a table that somebody else has stored, such as an administrator who restores a backup.
     async fn apply_if_restored(&self, stored: &Stored, worker: &WorkerHandle) -> Result<()> {
-        let digest = Some(Digest::of(&stored.bytes));
-        let is_known = {
-            let known = self.known.lock();
-            digest == known.stored || digest == known.attempted
-        };
         let table = self.decode(&stored.bytes)?;
+        let is_known = self.known.lock().found(Digest::of(&stored.bytes));
         if is_known || stored.bytes.is_empty() {
             return Ok(());
         }
 
-        tracing::info!("the table of host owners in --claims-configmap was replaced; applying it");
-        Ok(worker.restore_owner_table(table).await?)
+        let config_map = format!("{}/{}", self.named.namespace, self.named.name);
+        tracing::info!(config_map, "the stored table of host owners was replaced; applying it");
+        Ok(worker.restore_backup(table).await?)
     }
 
     /// Returns `false` if the write must be retried. A forbidden write is retried at the next change.
@@ -217,15 +226,18 @@ impl ClaimStore {
             return true;
         }
 
-        let digest = Some(Digest::of(&contents));
-        let result = self.write(KEY, contents, stored).await;
-        let mut known = self.known.lock();
-        if result.is_ok() {
-            known.stored = digest;
-        } else {
-            known.attempted = digest;
+        let digest = Digest::of(&contents);
+        match self.write(KEY, contents, stored).await {
+            Ok(()) => {
+                self.known.lock().found(digest);
+                true
+            }
+            Err(Failure::Forbidden) => true,
+            Err(Failure::Other) => {
+                self.known.lock().attempted.insert(digest);
+                false
+            }
         }
-        !matches!(result, Err(Failure::Other))
     }
 
     /// Replaces `stored`. Fails if the ConfigMap has changed since, so that nothing is overwritten unread.
@@ -245,8 +257,26 @@ impl ClaimStore {
             return self.call(api.patch(name, &PatchParams::default(), &Patch::Merge(&map))).await.map(drop);
         }
         // RBAC can restrict creation by name only with server-side apply. With one manager, applying a key would remove
-        // the others. Without force, it fails if somebody else has set the key meanwhile.
+        // the others. Without force, it fails if an administrator has set the key meanwhile.
         let manager = PatchParams::apply(&format!("scalws-controller-{key}"));
         self.call(api.patch(name, &manager, &Patch::Apply(&map))).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_write_that_timed_out_is_known_when_it_arrives_and_an_earlier_table_is_not() {
+        let [before, first, second] = [b"0", b"1", b"2"].map(|bytes| Digest::of(bytes));
+        let mut known = KnownTables::default();
+        known.found(before);
+        for attempted in [first, second] {
+            known.attempted.insert(attempted);
+            assert!(known.found(before), "the write has not arrived yet");
+        }
+        assert!(known.found(first));
+        assert!(!known.found(before), "only a restore brings it back");
     }
 }

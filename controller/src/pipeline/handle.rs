@@ -38,6 +38,7 @@ pub(super) enum Command {
     Debug(DebugView, oneshot::Sender<Value>),
     Apply(Change),
     RestoreOwnerTable(OwnerTable, oneshot::Sender<()>),
+    RestoreBackup(OwnerTable, oneshot::Sender<()>),
     OwnerTable(oneshot::Sender<OwnerTable>),
     RestoreState(Option<StoredState>, oneshot::Sender<()>),
     Promote(Option<String>, oneshot::Sender<Vec<FleetName>>),
@@ -80,6 +81,11 @@ impl WorkerHandle {
     /// Applies the owner table that another replica has stored, and publishes the result.
     pub(crate) async fn restore_owner_table(&self, table: OwnerTable) -> Result<(), Stopped> {
         self.request(|reply| Command::RestoreOwnerTable(table, reply)).await
+    }
+
+    /// Applies an owner table that may be much older than this replica's, and publishes the result.
+    pub(super) async fn restore_backup(&self, table: OwnerTable) -> Result<(), Stopped> {
+        self.request(|reply| Command::RestoreBackup(table, reply)).await
     }
 
     /// Applies the state that a leader has stored, and publishes the result. `None` means that there is no store.

@@ -21,6 +21,11 @@ impl Worker {
                 self.restore_owner_table(&table);
                 let _ = reply.send(());
             }
+            Command::RestoreBackup(backup, reply) => {
+                let rows = self.translator.engine().rows_to_restore(&backup);
+                self.restore_owner_table(&rows);
+                let _ = reply.send(());
+            }
             Command::OwnerTable(reply) => drop(reply.send(self.translator.cluster().owner_table().clone())),
             Command::RestoreState(state, reply) => {
                 self.restore_state(state);

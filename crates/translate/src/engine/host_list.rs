@@ -8,7 +8,7 @@ use super::Engine;
 use crate::cluster::FleetName;
 use crate::model::HostKey;
 use crate::objects::ObjectId;
-use crate::owner_table::Scope;
+use crate::owner_table::{OwnerTable, Scope};
 use crate::tenancy::port_claims::Claim;
 use crate::tenancy::port_owner::{Decision, HostOwners};
 
@@ -55,6 +55,23 @@ impl Engine {
             }
         }
         hosts
+    }
+
+    /// Returns the rows of a backup whose namespaces held their hosts then, and still claim them. Any other row would
+    /// take a host from its owner only to give it to the oldest claim.
+    pub fn rows_to_restore(&self, backup: &OwnerTable) -> OwnerTable {
+        let mut table = OwnerTable::default();
+        for (key, owners) in self.stages.owners.sorted() {
+            let of_routes = owners.ports.keys().map(|port| Scope::Routes(*port));
+            for scope in owners.scopes.keys().copied().chain(of_routes) {
+                let id = key.row(scope);
+                let Some(row) = backup.get(id).filter(|row| !row.is_released) else { continue };
+                if self.claims_of_row(key, owners, scope).iter().any(|(claim, _)| claim.namespace() == row.namespace) {
+                    table.set(id, Some(row.clone()));
+                }
+            }
+        }
+        table
     }
 
     fn list_row(&self, key: &HostKey, owners: &HostOwners, scope: Scope, owner: Result<String, String>) -> HostOwner {

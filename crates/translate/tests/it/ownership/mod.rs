@@ -253,6 +253,40 @@ fn an_owner_can_move_a_host_unseen_while_others_wait() {
 }
 
 #[test]
+fn a_backup_moves_a_host_only_to_a_stored_owner_that_still_claims_it() {
+    let name = "name.y.io";
+    let mut released = start(&[ingress("first", 5, &[name])]);
+    step(&mut released, puts(&[ingress("first", 5, &["other.io"])]));
+    let backups = [start(&[ingress("first", 5, &[name])]), start(&[ingress("first", 5, &["*.y.io"])]), released];
+
+    let restore = |engine: &mut Engine, backup: &Engine| {
+        engine.restore_owner_table(&engine.rows_to_restore(&stored(backup)));
+        assert_eq!(engine.translation(), translate(engine.cluster()));
+    };
+    for (number, backup) in backups.iter().enumerate() {
+        let mut engine = start(&[ingress("second", 7, &[name])]);
+        step(&mut engine, puts(&[ingress("oldest", 1, &[name])]));
+        restore(&mut engine, backup);
+        assert_eq!(owner(&engine, name), "second", "backup {number}");
+
+        step(&mut engine, puts(&[ingress("first", 5, &[name])]));
+        restore(&mut engine, backup);
+        assert_eq!(owner(&engine, name), if number == 0 { "first" } else { "second" }, "backup {number}");
+    }
+}
+
+#[test]
+fn a_backup_returns_the_host_of_a_route_to_its_owner() {
+    // A listener without a hostname leaves each name to the namespace of a route.
+    let shared = gateway("infra", 1, None);
+    let backup = start(&[shared.clone(), route("first", 5, "name.y.io")]);
+    let mut engine = start(&[shared, route("first", 5, "name.y.io"), route("oldest", 2, "name.y.io")]);
+    assert_eq!(owner(&engine, "name.y.io"), "oldest");
+    engine.restore_owner_table(&engine.rows_to_restore(&stored(&backup)));
+    assert_eq!(owner(&engine, "name.y.io"), "first");
+}
+
+#[test]
 fn a_namespace_with_too_many_hosts_displaces_no_other_from_the_stored_table() {
     let hosts: Vec<_> = (0..50).flat_map(|number| [format!("h{number}.io"), format!("h{number}.y.io")]).collect();
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
