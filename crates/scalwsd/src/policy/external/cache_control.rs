@@ -2,10 +2,10 @@
 
 use std::time::SystemTime;
 
-use http::header::{ACCEPT_ENCODING, CACHE_CONTROL, DATE, EXPIRES, VARY};
+use http::header::{ACCEPT_ENCODING, AGE, CACHE_CONTROL, DATE, EXPIRES, VARY};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-/// Returns the shortest lifetime that a response states, or `u64::MAX` if it states none. An invalid one is 0.
+/// Returns what is left of the shortest lifetime that a response states, or `u64::MAX` if it states none. An invalid one is 0.
 pub(super) fn stated_lifetime_ms(headers: &HeaderMap, now: SystemTime) -> u64 {
     let directives = list(headers, &CACHE_CONTROL).filter_map(directive_lifetime_ms);
 
@@ -15,7 +15,16 @@ pub(super) fn stated_lifetime_ms(headers: &HeaderMap, now: SystemTime) -> u64 {
         let left = date(expires).and_then(|expires| expires.duration_since(sent).ok()).unwrap_or_default();
         left.as_secs().saturating_mul(1000)
     });
-    directives.chain(expirations).min().unwrap_or(u64::MAX)
+
+    // Services that are written for nginx state their lifetime in this header.
+    let for_nginx = headers.get_all("x-accel-expires").iter().map(|value| milliseconds(value.as_bytes()));
+    let age_ms = headers.get(AGE).map_or(0, |age| milliseconds(age.as_bytes()));
+    directives.chain(expirations).chain(for_nginx).min().map_or(u64::MAX, |stated| stated.saturating_sub(age_ms))
+}
+
+/// Converts a number of seconds. Anything else is 0.
+fn milliseconds(seconds: &[u8]) -> u64 {
+    String::from_utf8_lossy(seconds).trim().trim_matches('"').parse().unwrap_or(0u64).saturating_mul(1000)
 }
 
 fn directive_lifetime_ms(directive: &[u8]) -> Option<u64> {
@@ -24,7 +33,7 @@ fn directive_lifetime_ms(directive: &[u8]) -> Option<u64> {
     let (name, value) = directive.split_once('=').unwrap_or((&directive, ""));
     match name.trim() {
         "no-store" | "no-cache" | "private" => Some(0),
-        "max-age" | "s-maxage" => Some(value.trim().trim_matches('"').parse().unwrap_or(0u64).saturating_mul(1000)),
+        "max-age" | "s-maxage" => Some(milliseconds(value.as_bytes())),
         _ => None,
     }
 }
@@ -66,6 +75,9 @@ mod tests {
             (&["expires: Tue, 05 Jan 2027 12:00:10 GMT", "date: Tue, 05 Jan 2027 12:00:00 GMT"], 10_000),
             (&["expires: Tue, 05 Jan 2027 09:00:00 GMT"], 0),
             (&["expires: 0"], 0),
+            (&["cache-control: max-age=60", "age: 50"], 10_000),
+            (&["cache-control: max-age=60", "age: 70"], 0),
+            (&["cache-control: max-age=60", "x-accel-expires: 0"], 0),
         ] {
             let fields = lines.iter().filter_map(|line| line.split_once(": "));
             let headers = fields.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();

@@ -239,8 +239,8 @@ table! {
             meaning: "returns the authentication service's cookies with every status", default: "false", needs: "auth-url";
         AUTH_CACHE_KEY = "auth-cache-key": CacheKey, Off,
             meaning: "caches the authentication service's responses in each proxy, by this key", needs: "auth-url",
-            difference: "the key also covers the host, method, expanded auth-url, `Authorization` and `Cookie`; an \
-                 empty key is not cached";
+            difference: "the key also covers the host, method, expanded auth-url, client certificate, `Authorization` \
+                 and `Cookie`; an empty key is not cached";
         AUTH_CACHE_DURATION = "auth-cache-duration": Lifetimes, Off,
             meaning: "how long auth-cache-key caches each status; any but 2xx, 401 and 403 is ignored",
             default: "200 202 401 5m", needs: "auth-url";
