@@ -64,6 +64,7 @@ fn document() -> Value {
         "title": "ScalWS configuration",
         "description": "A resource is an `envelope`; its `body` depends on its kind. A `file` is scalws.yaml.",
         "anyOf": kinds.values().collect::<Vec<_>>(),
+        "x-version": crate::SCHEMA_VERSION,
         "x-kinds": kinds,
         "$defs": defs,
     })

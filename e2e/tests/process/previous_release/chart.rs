@@ -1,5 +1,5 @@
-//! An upgrade in two steps runs the previous proxy image with this chart, so the chart may pass only the flags and
-//! probe paths that the `--help` of that release names.
+//! An upgrade in two steps runs the previous proxy image with this chart, so the chart may pass only the flags,
+//! variables and probe paths that the `--help` of that release names.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,10 @@ use anyhow::{Context, Result, ensure};
 use e2e::cluster::release::charts;
 use serde_json::Value;
 
-/// Adds the program and each flag and probe path of every proxy container below `value`.
+/// The help of this release, which names the variables that stand for flags.
+const CLI: &str = include_str!("../../../../docs/reference/cli.md");
+
+/// Adds the program and each flag, such variable and probe path of every proxy container below `value`.
 fn add_used(value: &Value, used: &mut BTreeSet<(String, String)>) {
     let is_proxy = value["image"].as_str().is_some_and(|image| image.contains("scalws-proxy"));
     if is_proxy && let Some(program) = value["command"][0].as_str().and_then(|path| path.rsplit('/').next()) {
@@ -17,7 +20,9 @@ fn add_used(value: &Value, used: &mut BTreeSet<(String, String)>) {
         let flags = arguments.filter(|word| word.starts_with("--")).filter_map(|flag| flag.split('=').next());
         let probes = ["livenessProbe", "readinessProbe", "startupProbe"];
         let paths = probes.iter().filter_map(|probe| value[probe]["httpGet"]["path"].as_str());
-        used.extend(flags.chain(paths).map(|word| (program.to_owned(), word.to_owned())));
+        let variables = value["env"].as_array().into_iter().flatten().filter_map(|variable| variable["name"].as_str());
+        let variables = variables.filter(|name| CLI.contains(&format!("[env: {name}=")));
+        used.extend(flags.chain(variables).chain(paths).map(|word| (program.to_owned(), word.to_owned())));
     }
 
     let fields = value.as_object().into_iter().flat_map(|fields| fields.values());
@@ -35,6 +40,8 @@ fn used_by_the_chart() -> Result<BTreeSet<(String, String)>> {
         }
     }
 
+    ensure!(used.iter().any(|(_, word)| word.starts_with("SCALWS_")), "no variable was found");
+
     let template = fs::read_to_string(charts("scalws/templates/_pod.tpl"))?;
     for flag in words(&template).filter(|word| word.starts_with("--")) {
         ensure!(used.iter().any(|(_, word)| word == flag), "no snapshot of the chart renders {flag}; add one");
@@ -43,7 +50,7 @@ fn used_by_the_chart() -> Result<BTreeSet<(String, String)>> {
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '/')
+    text.split(|c: char| !c.is_ascii_alphanumeric() && !"-/_".contains(c))
 }
 
 fn unknown_to(release: &Path) -> Result<Vec<String>> {

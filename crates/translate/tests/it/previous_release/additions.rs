@@ -1,14 +1,17 @@
 //! Every field and variant that the previous release lacks must raise the schema version of the resources that use it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use config::{ADDITIONS, Kind};
 use serde_json::Value;
 
 use super::schema_of;
 
-/// Adds the path of each field and variant of a part of `root`, in the form of [`config::Addition::path`].
-fn add_paths(root: &Value, schema: &Value, path: &str, paths: &mut BTreeSet<String>) {
+/// Each field and variant, in the form of [`config::Addition::path`], with the constraints on its values.
+type Paths = BTreeMap<String, BTreeSet<String>>;
+
+/// Adds the fields and variants of a part of `root`.
+fn add_paths(root: &Value, schema: &Value, path: &str, paths: &mut Paths) {
     // The only recursive type is a template, in which nested escaping is invalid.
     if path.ends_with("/escaped/escaped") {
         return;
@@ -22,23 +25,41 @@ fn add_paths(root: &Value, schema: &Value, path: &str, paths: &mut BTreeSet<Stri
     }
     assert!(!schema["additionalProperties"].is_object(), "{path}: a path cannot lead through a map");
 
-    let variants = list("enum").chain(schema.get("const")).filter_map(Value::as_str);
-    paths.extend(variants.map(|variant| format!("{path}/{variant}")));
+    for variant in list("enum").chain(schema.get("const")).filter_map(Value::as_str) {
+        paths.entry(format!("{path}/{variant}")).or_default();
+    }
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         let path = format!("{path}/{name}");
         add_paths(root, field, &path, paths);
-        paths.insert(path);
+        let is_required = list("required").any(|required| required == name);
+        paths.entry(path).or_default().insert(format!("required: {is_required}"));
+    }
+
+    // A new variant may bring a type of its own, so only the types of plain values count.
+    if ["properties", "enum", "const"].iter().all(|keyword| schema.get(keyword).is_none()) {
+        for keyword in ["type", "format", "pattern", "minimum", "maximum", "minItems", "maxItems"] {
+            let constraint = schema.get(keyword).map(|value| format!("{keyword}: {value}"));
+            paths.entry(path.to_owned()).or_default().extend(constraint);
+        }
     }
 }
 
-fn paths(root: &Value, part: &str) -> BTreeSet<String> {
-    let mut paths = BTreeSet::new();
+fn paths(root: &Value, part: &str) -> Paths {
+    let mut paths = Paths::new();
     add_paths(root, &root["x-kinds"][part], part, &mut paths);
+    paths.remove(part);
     paths
 }
 
-fn body_paths(root: &Value) -> BTreeSet<String> {
+fn body_paths(root: &Value) -> Paths {
     Kind::ALL.iter().flat_map(|kind| paths(root, kind.as_str())).collect()
+}
+
+/// Returns the paths of `old` that `new` lacks, or for which it allows other values.
+fn changed_paths(old: &Value, new: &Value) -> Vec<String> {
+    let new = body_paths(new);
+    let changed = body_paths(old).into_iter().filter(|(path, constraints)| new.get(path) != Some(constraints));
+    changed.map(|(path, _)| path).collect()
 }
 
 /// Returns the paths that `new` adds below a field or kind that `old` has.
@@ -46,20 +67,14 @@ pub(super) fn added_paths(old: &Value, new: &Value) -> Vec<String> {
     let known = body_paths(old);
     let has_known_parent = |path: &String| {
         let (parent, _) = path.rsplit_once('/').unwrap();
-        known.contains(parent) || old["x-kinds"].get(parent).is_some()
+        known.contains_key(parent) || old["x-kinds"].get(parent).is_some()
     };
-    body_paths(new).difference(&known).filter(|path| has_known_parent(path)).cloned().collect()
+    body_paths(new).into_keys().filter(|path| !known.contains_key(path) && has_known_parent(path)).collect()
 }
 
-/// Returns the highest schema version of the release that has `schema`.
+/// Returns the highest schema version of the release that has `schema`. Version 1 need not be named.
 pub(super) fn version_of(schema: &Value) -> u32 {
-    let known = body_paths(schema);
-    ADDITIONS
-        .iter()
-        .filter(|addition| known.contains(addition.path))
-        .map(|addition| addition.version)
-        .max()
-        .unwrap_or(1)
+    schema["x-version"].as_u64().unwrap_or(1).try_into().unwrap()
 }
 
 fn current_schema() -> Value {
@@ -79,10 +94,14 @@ fn every_new_field_and_variant_is_listed_with_the_next_schema_version() {
 }
 
 #[test]
-fn no_field_or_variant_that_the_previous_controller_sends_is_removed() {
-    let previous = body_paths(&schema_of(&testkit::previous_release()));
-    let current = body_paths(&current_schema());
-    assert_eq!(Vec::from_iter(previous.difference(&current)), [&""; 0]);
+fn no_field_or_variant_of_the_previous_release_is_removed_or_takes_other_values() {
+    let previous = schema_of(&testkit::previous_release());
+    let changed = changed_paths(&previous, &current_schema());
+    assert!(changed.is_empty(), "keep these as they are, and add new fields instead: {changed:#?}");
+
+    let mut wider = previous.clone();
+    wider["$defs"]["ListenerOptions"]["properties"]["publicPort"]["maximum"] = 70_000.into();
+    assert_eq!(changed_paths(&previous, &wider), ["listener/options/publicPort"]);
 }
 
 #[test]
@@ -99,6 +118,7 @@ fn the_checks_find_what_was_added_after_the_first_release() {
     for path in ["listener/options/blocked", "fragment/actions/sharedHost"] {
         assert!(added.iter().any(|found| found == path), "{path} is not among {added:#?}");
     }
-    let added = &paths(&second, "envelope") - &paths(&first, "envelope");
+    let known = paths(&first, "envelope");
+    let added = paths(&second, "envelope").into_keys().filter(|path| !known.contains_key(path));
     assert_eq!(Vec::from_iter(added), ["envelope/claims/closesNamespace"]);
 }
