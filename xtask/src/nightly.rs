@@ -149,7 +149,7 @@ pub(crate) struct Options {
     job: Option<Job>,
     /// Run only the tests or planted bugs whose name contains one of these strings
     filter: Vec<String>,
-    /// The commit or tag that the job `upgrade` starts from [default: the last release before HEAD]
+    /// The commit or tag that the job `upgrade` starts from [default: the previous release]
     #[arg(long, value_name = "COMMIT")]
     from: Option<String>,
 }

@@ -420,7 +420,7 @@ impl Node {
                 self.members_changed_at = now;
                 Input::MembersUpdated(Ok(Some(self.proxy.put(set, &members))))
             }
-            // An older proxy rejects the call.
+            // The proxy rejects a whole batch if one set is invalid.
             Effect::PutMemberSets(_) if rng.one_in(8) => Input::MemberSetsPut(Err(CallError::Refused(String::new()))),
             Effect::PutMemberSets(batch) => {
                 self.members_changed_at = now;

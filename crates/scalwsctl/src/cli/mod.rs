@@ -208,7 +208,8 @@ Examples:
   scalwsctl lint examples/shop --echo --strict -o json
 
 Exit codes: 0 no errors, 1 an object would be refused or can only return errors, a policy of another gateway would be \
-lost, a manifest is invalid or unreadable, or --strict failed, 4 --cluster could not read everything, or found no installation."
+lost, a manifest is invalid or unreadable, or --strict failed, 4 --cluster could not read everything, or found no \
+installation. A backend Service that does not exist is only a warning."
     )]
     Lint(LintArguments),
     /// Report what would work the same, differ or be refused after migrating from ingress-nginx.

@@ -85,7 +85,7 @@ struct Status {
     not_live: Vec<NotLive>,
     listening: Vec<String>,
     /// Whether this process has had a configuration without a listener that it cannot read. A later one must not make
-    /// it unready, because any owner of a Gateway can add a listener.
+    /// it unready, because that would take all serving proxies out of service at once.
     has_read_listeners: bool,
 }
 

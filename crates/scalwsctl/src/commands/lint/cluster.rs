@@ -60,8 +60,13 @@ async fn restore(cluster: &Cluster, installation: &Installation, engine: &mut En
     let Some((namespace, name)) = flag.first().and_then(|value| value.split_once('/')) else { return Ok(()) };
     let failed = || format!("failed to read ConfigMap {namespace}/{name}");
     let config_map: ConfigMap = match cluster.get(&format!("/api/v1/namespaces/{namespace}/configmaps/{name}")).await {
-        // The controller then gives each host to its oldest claim too.
-        Err(ClientError::NotFound(_)) => return Ok(()),
+        Err(ClientError::NotFound(_)) => {
+            print_note(&format!(
+                "note: ConfigMap {namespace}/{name} does not exist, so the oldest claim gets each host; to restore \
+                 the owners, see docs/guides/backup.md"
+            ));
+            return Ok(());
+        }
         response => serde_json::from_value(response.with_context(failed)?).with_context(failed)?,
     };
 
