@@ -118,13 +118,16 @@ impl Fixture {
 
     pub(super) fn edit_containers(&self, change: impl FnOnce(&mut Vec<Value>)) -> Result<()> {
         self.edit("deployments.apps", "scalws-controller", |deployment| {
-            change(deployment["spec"]["template"]["spec"]["containers"].as_array_mut().unwrap());
+            change(deployment["spec"]["template"]["spec"]["containers"].as_array_mut().expect("a list of containers"));
         })
     }
 
     pub(super) fn add_flags(&self, flags: &[&str]) -> Result<()> {
         self.edit_containers(|containers| {
-            containers[0]["args"].as_array_mut().unwrap().extend(flags.iter().map(|flag| json!(flag)));
+            containers[0]["args"]
+                .as_array_mut()
+                .expect("a list of arguments")
+                .extend(flags.iter().map(|flag| json!(flag)));
         })
     }
 
