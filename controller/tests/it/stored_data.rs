@@ -1,5 +1,7 @@
 //! Tests what a controller does with stored data that it has not written: a restored backup, and a newer format.
 
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use std::cell::RefCell;
 
 use k8s_openapi::ByteString;
