@@ -7,7 +7,7 @@ use translate::{Change, Engine, Served, Settings};
 use crate::support::proxy::{Outcome, Proxy, Request};
 use crate::support::{self, object, shared_hosts};
 
-/// The limit in `docs/reference/tenancy.md`.
+/// The limit in `docs/reference/budgets.md`.
 const SIZE_MAX: usize = 5_000;
 
 fn ingress(name: &str, hosts: &[String], paths: &[String], annotations: &Value) -> Value {
