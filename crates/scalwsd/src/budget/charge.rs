@@ -17,9 +17,6 @@ use super::limits::{Cost, Resource};
 use super::{Budget, Overload, QuotaShare, REGISTRIES, client_key};
 use crate::clock;
 
-/// A head that takes more memory than this is refused while the budget is overdrawn.
-const LARGE_HEAD_BYTES: u64 = 128 << 10;
-
 /// A part of the budget, released on drop. Its owner must drop it promptly once it is evicted.
 #[derive(Debug)]
 pub struct Charge {
@@ -252,6 +249,16 @@ impl Charge {
         self.holder.state.lock().begin(Activity::Idle);
     }
 
+    /// Records that the client has had its response, and may send another request.
+    pub(crate) fn set_keep_alive(&self) {
+        self.holder.state.lock().begin(Activity::KeepAlive);
+    }
+
+    /// Records that the client has sent only a part of its next request head. The connection keeps its age.
+    pub(crate) fn set_unfinished_head(&self) {
+        self.holder.state.lock().activity = Activity::Idle;
+    }
+
     /// Records that the connection has no request, and has told its client to send none. It is evicted first.
     pub(crate) fn set_closing(&self) {
         let mut state = self.holder.state.lock();
@@ -284,16 +291,9 @@ impl Charge {
         Some(self.reserve(bytes))
     }
 
-    /// Returns whether a request may go on to wait with a head of this size, and counts a refusal otherwise.
-    ///
-    /// In a burst, all new requests run before any that they evict. With large heads they would overshoot the limit.
+    /// See [`Budget::admits_head`].
     pub(crate) fn admits_head(&self, bytes: u64) -> bool {
-        let budget = &self.holder.budget;
-        if bytes <= LARGE_HEAD_BYTES || !budget.is_overdrawn() {
-            return true;
-        }
-        budget.count(Overload::Memory);
-        false
+        self.holder.budget.admits_head(bytes)
     }
 
     /// Reserves HTTP/2 flow control windows, unless the client has its share or memory is scarce.

@@ -13,6 +13,8 @@ const FRAME_BYTES: u64 = 768;
 const UNCHARGED_FRAMES: u64 = 16;
 /// Shorter data is copied, because it may be a slice that keeps a much larger buffer alive.
 const COPIED_BYTES: usize = 16 << 10;
+/// An encoded head of this size is within the cost of a client that accepts no data.
+const UNCHARGED_HEAD_BYTES: u64 = 64 << 10;
 
 /// A use of memory by a connection.
 #[derive(Clone, Copy)]
@@ -27,6 +29,8 @@ pub(crate) enum Part {
     Http2,
     /// The capacity of h2's queue, which never shrinks.
     Frames,
+    /// The largest head. h2 keeps one encoded head until the socket has taken it, and does not tell when that is.
+    Head,
 }
 
 /// The memory of a connection, until all clones are dropped.
@@ -36,7 +40,7 @@ pub(crate) struct ConnectionMemory(Arc<Mutex<Parts>>);
 #[derive(Debug)]
 struct Parts {
     /// By [`Part`].
-    bytes: [u64; 5],
+    bytes: [u64; 6],
     total: Reservation,
 }
 
@@ -62,7 +66,7 @@ impl Parts {
 
 impl ConnectionMemory {
     pub(super) fn new(charge: &Charge) -> ConnectionMemory {
-        ConnectionMemory(Arc::new(Mutex::new(Parts { bytes: [0; 5], total: charge.reserve(0) })))
+        ConnectionMemory(Arc::new(Mutex::new(Parts { bytes: [0; 6], total: charge.reserve(0) })))
     }
 
     /// Sets the size of a part. Growth may evict any charge.
@@ -88,6 +92,13 @@ impl ConnectionMemory {
         let mut reservation = self.0.lock().total.empty_copy();
         reservation.resize(bytes as u64);
         reservation
+    }
+
+    /// Charges for the encoded copy of a response head of this size.
+    pub(crate) fn queue_head(&self, bytes: u64) {
+        if bytes > UNCHARGED_HEAD_BYTES {
+            self.grow(Part::Head, bytes);
+        }
     }
 
     /// Charges for a DATA frame until h2 has sent or dropped it, which may be long after its stream ends.

@@ -6,6 +6,9 @@
 //!
 //! A response or tunnel in progress weighs less for its namespace and backend than for its client. A site with many
 //! WebSockets therefore outlasts a smaller attack by one client, or the waiting requests of a stuck backend.
+//!
+//! A burst of unfinished heads goes before any response or tunnel in progress, whatever their weights. A few such
+//! connections are spared, because any of them may bring the request of a light namespace.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -47,6 +50,8 @@ impl BackendId {
 pub(super) enum Activity {
     /// A connection without a complete request head.
     Idle,
+    /// A client connection that has had its response, and has not begun another request.
+    KeepAlive,
     /// A request, tunnel or TCP stream, with its backend once that is known.
     Request(Option<BackendId>),
     /// A request whose backend has begun to respond, or a tunnel or TCP stream that is connected.
@@ -55,6 +60,12 @@ pub(super) enum Activity {
     Multiplexing,
     /// Not evictable.
     Pinned,
+}
+
+impl Activity {
+    pub(super) fn is_idle(self) -> bool {
+        matches!(self, Activity::Idle | Activity::KeepAlive)
+    }
 }
 
 /// The use of one resource by one charge.
@@ -86,14 +97,22 @@ impl Usage {
 
     fn is_expendable(&self, now_ns: u64) -> bool {
         let is_new = self.client.is_some() && now_ns.saturating_sub(self.since_ns) < IDLE_GRACE_NS;
-        self.activity == Activity::Idle && !is_new
+        self.activity.is_idle() && !is_new
+    }
+
+    fn has_unfinished_head(&self) -> bool {
+        // HTTP/2 reports the start of a head only by the memory that it charges.
+        self.activity == Activity::Idle || (self.activity == Activity::KeepAlive && self.amount >= STALLED_BYTES)
+    }
+
+    fn is_in_progress(&self) -> bool {
+        matches!(self.activity, Activity::Responding(_) | Activity::Multiplexing) && self.amount < STALLED_BYTES
     }
 
     /// Returns the amount that counts for `user`, in fractions of [`RESPONDING_DIVISOR`].
     fn weight(&self, user: User) -> u64 {
-        let is_in_progress =
-            matches!(self.activity, Activity::Responding(_) | Activity::Multiplexing) && self.amount < STALLED_BYTES;
-        if is_in_progress && !matches!(user, User::Client(_)) { self.amount } else { self.amount * RESPONDING_DIVISOR }
+        let is_discounted = self.is_in_progress() && !matches!(user, User::Client(_));
+        if is_discounted { self.amount } else { self.amount * RESPONDING_DIVISOR }
     }
 
     fn users(&self) -> [Option<User>; 3] {
@@ -102,7 +121,7 @@ impl Usage {
             Activity::Request(Some(id)) | Activity::Responding(id) => {
                 [client, Some(User::Namespace(id.namespace)), Some(User::Service(id.service))]
             }
-            Activity::Request(None) | Activity::Idle => [client, Some(User::Unrouted), None],
+            Activity::Request(None) | Activity::Idle | Activity::KeepAlive => [client, Some(User::Unrouted), None],
             Activity::Multiplexing if self.amount >= STALLED_BYTES => [client, Some(User::Unrouted), None],
             Activity::Multiplexing if self.namespace != 0 => [client, Some(User::Namespace(self.namespace)), None],
             Activity::Multiplexing | Activity::Pinned => [client, None, None],
@@ -129,7 +148,7 @@ impl Weights {
         user.and_then(|user| self.0.get(&user).copied()).unwrap_or(0)
     }
 
-    /// See [`order`].
+    /// Returns the indices of the expendable connections by age, and of all other evictable charges by weight.
     fn order(&self, usages: &[Usage], now_ns: u64) -> [Vec<usize>; 2] {
         let evictable = (0..usages.len()).filter(|at| usages[*at].is_evictable());
         let (mut idle, mut busy): (Vec<_>, Vec<_>) = evictable.partition(|at| usages[*at].is_expendable(now_ns));
@@ -143,9 +162,29 @@ impl Weights {
     }
 }
 
-/// Returns the indices of the idle connections and of the work that can be evicted, each in the order of eviction.
-pub(super) fn order(usages: &[Usage], now_ns: u64) -> [Vec<usize>; 2] {
-    Weights::new(usages, now_ns).order(usages, now_ns)
+/// Returns the indices of the evictable charges in the order of eviction, in three groups:
+///
+/// 1. The expendable connections.
+/// 2. The work that outweighs every response in progress, and then the unfinished heads beyond the `spared` amount.
+/// 3. All other work.
+pub(super) fn order(usages: &[Usage], spared: u64, now_ns: u64) -> [Vec<usize>; 3] {
+    let [idle, mut heaviest] = Weights::new(usages, now_ns).order(usages, now_ns);
+    let first_in_progress = heaviest.iter().position(|at| usages[*at].is_in_progress());
+    let mut others = heaviest.split_off(first_in_progress.unwrap_or(heaviest.len()));
+
+    // The heads that would be evicted last are spared, and at least one of them.
+    let mut total = 0;
+    let mut lightest_heads = others.iter().enumerate().rev().filter(|(_, at)| usages[**at].has_unfinished_head());
+    let last_of_burst = lightest_heads.find(|(_, at)| {
+        let is_lightest = total == 0;
+        total += usages[**at].amount;
+        total > spared && !is_lightest
+    });
+
+    if let Some((end, _)) = last_of_burst {
+        heaviest.extend(others.extract_if(..=end, |at| usages[*at].has_unfinished_head()));
+    }
+    [idle, heaviest, others]
 }
 
 /// What the next eviction would free of one resource, and from whom.
@@ -194,6 +233,7 @@ mod tests {
     use super::*;
 
     const NOW: u64 = 10 * IDLE_GRACE_NS;
+    const SPARED: u64 = 2;
 
     fn usage(client: u32, activity: Activity, since_ns: u64) -> Usage {
         Usage { amount: 1, activity, since_ns, client: Some(Ipv4Addr::from_bits(client).into()), namespace: 0 }
@@ -215,7 +255,44 @@ mod tests {
             usage(3, Activity::Idle, 5),
             Usage { client: None, ..usage(0, Activity::Idle, NOW) },
         ];
-        assert_eq!(order(&usages, NOW).concat(), [6, 5, 7, 3, 4, 2, 1]);
+        assert_eq!(order(&usages, SPARED, NOW).concat(), [6, 5, 7, 3, 4, 2, 1]);
+    }
+
+    /// Returns 100 tunnels of different clients, followed by `others`.
+    fn beside_tunnels(others: impl IntoIterator<Item = Usage>) -> Vec<Usage> {
+        let tunnel = |client: u32| usage(1_000 + client, Activity::Responding(BackendId::new("a", "a")), 0);
+        (0..100).map(tunnel).chain(others).collect()
+    }
+
+    #[test]
+    fn a_burst_of_unfinished_heads_goes_before_tunnels_and_spares_the_lightest_and_newest() {
+        let heads = [1, 2, 2, 2, 2].into_iter().zip(NOW..).map(|(client, since)| usage(client, Activity::Idle, since));
+        let usages = beside_tunnels(heads);
+        for (spared, burst) in [(0, &[101, 102, 103, 104][..]), (2, &[101, 102, 103]), (5, &[])] {
+            let [_, first, rest] = order(&usages, spared, NOW);
+            assert_eq!(first, burst, "{spared}");
+            assert_eq!(rest[..100], (0..100).collect::<Vec<_>>(), "{spared}");
+        }
+    }
+
+    #[test]
+    fn a_connection_between_requests_joins_a_burst_only_with_an_unfinished_head() {
+        for (amount, burst) in [(STALLED_BYTES - 1, 0), (STALLED_BYTES, 4)] {
+            let mut usages = beside_tunnels([Usage { amount, ..usage(1, Activity::KeepAlive, NOW) }; 5]);
+            for tunnel in &mut usages[..100] {
+                tunnel.amount = STALLED_BYTES - 1;
+            }
+            let [_, first, _] = order(&usages, 0, NOW);
+            assert_eq!(first.len(), burst);
+        }
+    }
+
+    #[test]
+    fn a_stuck_backend_goes_before_a_smaller_burst() {
+        let stuck = (100..140).map(|client| request(client, "b", "b"));
+        let usages = beside_tunnels(stuck.chain([usage(1, Activity::Idle, NOW); 10]));
+        let [_, first, _] = order(&usages, SPARED, NOW);
+        assert_eq!(first, (100..148).collect::<Vec<_>>());
     }
 
     #[test]
@@ -255,14 +332,14 @@ mod tests {
             ..usage(client, Activity::Multiplexing, 0)
         });
         let usages: Vec<_> = tunnels.chain(streams).chain(connections).collect();
-        assert_eq!(order(&usages, NOW).concat(), (10..30).chain(0..10).collect::<Vec<_>>());
+        assert_eq!(order(&usages, SPARED, NOW).concat(), (10..30).chain(0..10).collect::<Vec<_>>());
     }
 
     #[test]
     fn stalled_http_2_connections_of_many_clients_weigh_together() {
         let stalled = |client| Usage { amount: STALLED_BYTES, ..usage(client, Activity::Multiplexing, 0) };
         let usages = [Usage { amount: 2 * STALLED_BYTES, ..request(0, "a", "a") }, stalled(1), stalled(2), stalled(3)];
-        assert_eq!(order(&usages, NOW).concat(), [1, 2, 3, 0]);
+        assert_eq!(order(&usages, SPARED, NOW).concat(), [1, 2, 3, 0]);
     }
 
     #[test]
@@ -285,7 +362,10 @@ mod tests {
         ];
         for (name, (count, first), (others, last)) in cases {
             let usages: Vec<_> = (0..others).map(last).chain((0..count).map(first)).collect();
-            assert!(order(&usages, NOW).concat()[..count as usize].iter().all(|at| *at >= others as usize), "{name}");
+            assert!(
+                order(&usages, SPARED, NOW).concat()[..count as usize].iter().all(|at| *at >= others as usize),
+                "{name}"
+            );
         }
     }
 
@@ -305,7 +385,7 @@ mod tests {
             for since_ns in [NOW - 1, NOW + 1] {
                 let light = (0..30).map(light).map(|usage| Usage { since_ns, ..usage });
                 let usages: Vec<_> = light.chain((0..70).map(heavy)).collect();
-                assert!(order(&usages, NOW).concat()[..70].iter().all(|at| *at >= 30), "{name}");
+                assert!(order(&usages, SPARED, NOW).concat()[..70].iter().all(|at| *at >= 30), "{name}");
             }
         }
     }

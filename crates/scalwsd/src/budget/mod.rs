@@ -57,8 +57,13 @@ pub(crate) const NEARLY_FULL: &str =
 
 /// An eviction frees this part of the limit beyond the excess, which amortizes its pass over all charges.
 const BATCH_DIVISOR: u64 = 32;
-/// If idle connections have freed this smaller part, no work is ended to complete the batch.
-const IDLE_BATCH_DIVISOR: u64 = 128;
+/// Once this smaller part has been freed, an eviction does not go on to the next group to complete the batch.
+const MIN_BATCH_DIVISOR: u64 = 128;
+/// Unfinished heads may hold this part of the limit at the expense of responses in progress. Together with the smaller
+/// batch, it is less than the headroom that `nearly_full` keeps free, so a burst that fills the headroom ends none.
+const SPARED_HEADS_DIVISOR: u64 = 64;
+/// A head that takes more memory than this is refused while the budget is overdrawn.
+const LARGE_HEAD_BYTES: u64 = 128 << 10;
 const REGISTRIES: usize = 64;
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -131,6 +136,17 @@ impl Budget {
     /// Returns whether evicted work is far behind in freeing its memory.
     fn is_overdrawn(&self) -> bool {
         self.metrics.used(Resource::Memory) > self.limits.total.bytes / 8 * 9
+    }
+
+    /// Returns whether a head of this size may be kept, and counts a refusal otherwise.
+    ///
+    /// In a burst, all new requests run before any that they evict. With large heads they would overshoot the limit.
+    pub(crate) fn admits_head(&self, bytes: u64) -> bool {
+        if bytes <= LARGE_HEAD_BYTES || !self.is_overdrawn() {
+            return true;
+        }
+        self.count(Overload::Memory);
+        false
     }
 
     /// An eviction may free less than it expects, as when a request has no connection to its backend yet. Without
@@ -209,13 +225,16 @@ impl Budget {
 
         *forecasts = Default::default();
         let usages: Vec<_> = holders.iter().map(|holder| holder.usage(resource)).collect();
-        let [idle, busy] = eviction::order(&usages, clock::coarse_ns());
         let excess = used - limit;
         let batch = excess + limit / BATCH_DIVISOR;
 
-        let freed = self.evict_in_order(resource, idle.iter().map(|at| (&*holders[*at], &usages[*at])), batch);
-        if freed < excess + limit / IDLE_BATCH_DIVISOR {
-            self.evict_in_order(resource, busy.iter().map(|at| (&*holders[*at], &usages[*at])), batch - freed);
+        let mut freed = 0;
+        for group in eviction::order(&usages, limit / SPARED_HEADS_DIVISOR, clock::coarse_ns()) {
+            let candidates = group.iter().map(|at| (&*holders[*at], &usages[*at]));
+            freed += self.evict_in_order(resource, candidates, batch - freed);
+            if freed >= excess + limit / MIN_BATCH_DIVISOR {
+                break;
+            }
         }
     }
 
@@ -232,7 +251,7 @@ impl Budget {
                 continue;
             }
             self.metrics.count(match resource {
-                _ if usage.activity == Activity::Idle => Overload::Idle,
+                _ if usage.activity.is_idle() => Overload::Idle,
                 Resource::Memory => Overload::Memory,
                 Resource::Descriptors => Overload::Descriptors,
             });

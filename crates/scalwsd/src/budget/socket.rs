@@ -179,7 +179,7 @@ impl Metered {
 
     /// Holds a charge until the send queue is empty. An eviction or a timeout resets the connection.
     async fn close_when_acknowledged(self: Arc<Self>) {
-        for part in [Part::Tls, Part::Certificates, Part::Http2, Part::Frames] {
+        for part in [Part::Tls, Part::Certificates, Part::Http2, Part::Frames, Part::Head] {
             self.memory.set(part, 0);
         }
         let charge = self.memory.reserve(0).charge_closing_socket();

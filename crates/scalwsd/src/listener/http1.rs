@@ -93,6 +93,7 @@ async fn serve_requests(
             // The first byte of a request replaces the keep-alive timeout with the header timeout.
             if !is_in_head && connection.has_input() {
                 is_in_head = true;
+                charge.set_unfinished_head();
                 timer.as_mut().reset(Instant::now() + limits.header_timeout());
             }
 
@@ -119,7 +120,11 @@ async fn serve_requests(
             }
             None => Next::Close,
         };
-        charge.set_idle();
+        if next == Next::Request {
+            charge.set_keep_alive();
+        } else {
+            charge.set_idle();
+        }
 
         // The next request starts where the body of this one ends.
         if next != Next::Request || !poll_fn(|cx| connection.poll_body_end(cx)).await {
@@ -169,7 +174,7 @@ fn exchange(
         let watched = connection.clone();
         let is_readable = connection.begin_response(&mut out);
         if let ResponseBody::Upgrade(_) = response.body() {
-            return Box::pin(upgrade(connection, out, response)).await;
+            return Box::pin(upgrade(connection, out, response, charge)).await;
         }
 
         memory.resize(Cost::REQUEST_BYTES + excess_memory(response.headers()));
@@ -221,13 +226,16 @@ async fn respond(
     out.reserve(HEAD_CAPACITY + length.unwrap_or(0).min(4096) as usize);
     encode::response(out, response, client.version, framing);
     let body_framing = if has_body { framing } else { None };
+    let has_trailers = client.accepts_trailers && body_framing == Some(Framing::Chunked);
+    let declared = if has_trailers { encode::declared_trailers(response.headers()) } else { Vec::new() };
+    // The head is charged once, and from here on `out` holds it.
+    drop(std::mem::take(response.headers_mut()));
+
     let Some(framing) = body_framing else {
         connection.write_out(out).await?;
         return Ok(client.next(keep_alive));
     };
 
-    let has_trailers = client.accepts_trailers && framing == Framing::Chunked;
-    let declared = if has_trailers { encode::declared_trailers(response.headers()) } else { Vec::new() };
     // Without a length or chunks, only a reset tells the client that the body is incomplete.
     if is_until_close {
         connection.set_reset_on_close(true)?;
@@ -272,10 +280,16 @@ async fn upgrade(
     connection: &mut Connection,
     mut out: Vec<u8>,
     response: Response<ResponseBody>,
+    charge: &Charge,
 ) -> anyhow::Result<Next> {
     encode::response(&mut out, &response, Version::HTTP_11, None);
+    let body = response.into_body();
+
+    let head_memory = charge.reserve_head(out.len() as u64);
     connection.write_out(&mut out).await?;
-    if let ResponseBody::Upgrade(tunnel) = response.into_body() {
+    drop(head_memory);
+
+    if let ResponseBody::Upgrade(tunnel) = body {
         tunnel(connection.clone()).await;
     }
     connection.close();

@@ -59,6 +59,7 @@ impl ConnectionContext<'_> {
     fn account_for_head(&self, headers: &mut HeaderMap) {
         self.allowance.add_frame(0);
         let memory @ 1.. = excess_memory(headers) else { return };
+        self.memory.queue_head(memory);
         if let Some(date) = headers.get_mut(DATE) {
             self.charge.reserve(memory).move_to_field(date);
         }
@@ -221,7 +222,7 @@ impl<'a> Server<'a> {
             if self.is_closing || !keeps_alive.load(Ordering::Relaxed) {
                 charge.set_closing();
             } else {
-                charge.set_idle();
+                charge.set_keep_alive();
             }
         }
     }

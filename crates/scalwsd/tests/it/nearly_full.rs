@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use scalwsd::budget::Reservation;
+use scalwsd::budget::{Cost, Reservation};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -154,6 +154,82 @@ async fn a_burst_of_short_requests_loses_keep_alive_and_ends_no_tunnel() {
 
         let other_site = send(&mut connect(fixture.http).await, &request("b.example", "/")).await;
         assert_eq!(other_site.header("connection"), None);
+    }
+}
+
+const UNFINISHED_HEAD: &[u8] = b"GET / HT";
+
+#[tokio::test]
+async fn a_burst_of_unfinished_heads_ends_no_tunnel_and_another_site_is_served() {
+    type Client = fn(u8) -> u8;
+    let cases: [(&str, Client, Client); 3] = [
+        ("one client", |number| number, |_| 250),
+        ("many clients", |number| number, |number| 100 + number),
+        ("a load balancer", |_| 1, |_| 1),
+    ];
+    for (name, tunnel_client, burst_client) in cases {
+        for (memory, descriptors) in [(32 * MIB, 1_000), (1024 * MIB, 200)] {
+            let case = format!("{name}, {descriptors} descriptors");
+            let fixture = two_sites(memory, descriptors).await;
+            let _others = other_traffic(&fixture, 12 * MIB);
+            let tunnels = fill(&fixture, TUNNEL, tunnel_client).await;
+
+            // These take more than twice what is left.
+            let head = [UNFINISHED_HEAD, &[b'T'; 8_000]].concat();
+            let mut burst = Vec::new();
+            for client in (0..150).map(burst_client) {
+                burst.push(connect_from(client, fixture.http).await);
+                let _evicted = burst.last_mut().unwrap().write_all(&head).await;
+            }
+            assert_eq!(get(fixture.http, "b.example", "/").await.status, 200, "{case}");
+            assert!(refusals(&fixture, "idle") >= 50, "{case}");
+            assert_eq!(evictions(&fixture), refusals(&fixture, "idle"), "{case}");
+            assert!(tunnels.iter().all(is_open), "{case}");
+
+            drop(burst);
+            until(|| fixture.worker.proxy.connections.count() == tunnels.len()).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn unfinished_second_heads_end_no_tunnel() {
+    let fixture = two_sites(32 * MIB, 1_000).await;
+    let _others = other_traffic(&fixture, 12 * MIB);
+    let tunnels = fill(&fixture, TUNNEL, |number| number).await;
+
+    let mut burst = Vec::new();
+    for client in 200..230 {
+        burst.push(connect_from(client, fixture.http).await);
+        assert_eq!(send(burst.last_mut().unwrap(), &request("b.example", "/")).await.status, 200);
+    }
+    let head = [UNFINISHED_HEAD, &[b'T'; 30_000]].concat();
+    for stream in &mut burst {
+        let _evicted = stream.write_all(&head).await;
+    }
+    until(|| evictions(&fixture) >= 10).await;
+    assert_eq!(evictions(&fixture), refusals(&fixture, "idle"));
+    assert!(tunnels.iter().all(is_open));
+}
+
+#[tokio::test]
+async fn slow_heads_for_another_site_are_served_when_tunnels_fill_the_whole_budget() {
+    let fixture = two_sites(1024 * MIB, 400).await;
+    let tunnels = fill(&fixture, TUNNEL, |number| number).await;
+    until(|| fixture.worker.proxy.connections.count() == tunnels.len()).await;
+    let budget = &fixture.worker.proxy.budget;
+    let left = budget.limits().total.descriptors - 2 * tunnels.len() as u64;
+    let _others = budget.pin(Cost { bytes: 0, descriptors: left });
+
+    // Five are 1/64 of the 350 descriptors for traffic.
+    let mut slow = Vec::new();
+    for _ in 0..5 {
+        slow.push(connect_from(250, fixture.http).await);
+        slow.last_mut().unwrap().write_all(UNFINISHED_HEAD).await.unwrap();
+    }
+    until(|| refusals(&fixture, "descriptors") > 0).await;
+    for stream in &mut slow {
+        assert_eq!(send(stream, "TP/1.1\r\nHost: b.example\r\n\r\n").await.status, 200);
     }
 }
 
