@@ -4,7 +4,7 @@ use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{HeaderMap, Response, StatusCode, Version};
 
-use super::local_response::LocalError;
+use super::local_response::is_local_error;
 use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::has_grpc_type;
 
@@ -18,7 +18,7 @@ pub fn is_request(head: &Parts) -> bool {
 /// Converts an error that the proxy generated into a gRPC status, and makes a timeout end a response stream with one.
 pub fn convert_errors(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let status = response.status();
-    if response.extensions().get::<LocalError>().is_none() {
+    if !is_local_error(&response) {
         if has_grpc_type(response.headers()) && !response.headers().contains_key(CONTENT_LENGTH) {
             response.body_mut().end_timeout_with(deadline_exceeded);
         }

@@ -11,7 +11,12 @@ use crate::telemetry::RequestRecord;
 
 /// Marks an error response that the proxy generated.
 #[derive(Clone, Copy)]
-pub(super) struct LocalError;
+struct LocalError;
+
+/// Returns whether the proxy has generated this response, and it is an error.
+pub(crate) fn is_local_error(response: &Response<ResponseBody>) -> bool {
+    response.extensions().get::<LocalError>().is_some()
+}
 
 /// Returns a response whose body is the status code and reason phrase, and finishes `record`.
 pub fn local_response(record: Box<RequestRecord>, reason: Reason, status: StatusCode) -> Response<ResponseBody> {

@@ -64,5 +64,5 @@ pub(super) async fn run(
             Denial::new(Reason::Misdirected, StatusCode::MISDIRECTED_REQUEST, "the route does not serve HTTP")
         }
     };
-    denied(record, local)
+    denied(record, local.or_overloaded(charge))
 }

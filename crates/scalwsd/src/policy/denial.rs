@@ -7,6 +7,9 @@ use http::header::{CONTENT_TYPE, LOCATION, SET_COOKIE};
 use http::{HeaderName, HeaderValue, StatusCode};
 use router::{EarlyResponse, OverBudget, Reason};
 
+use crate::budget::{Charge, EVICTED};
+use crate::protocol::headers::value_memory;
+
 /// The reason and the response for a denied request.
 #[derive(Debug)]
 pub struct Denial {
@@ -59,6 +62,17 @@ impl Denial {
             Ok(location) => Denial::new(Reason::Redirect, status, "").with(LOCATION, [&location]),
             Err(_) => Denial::new(Reason::BadRequest, StatusCode::BAD_REQUEST, "the redirect location is invalid"),
         }
+    }
+
+    /// Creates the response to a request that was evicted, or for which the budget has no memory.
+    pub(crate) fn overloaded() -> Denial {
+        Denial::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, EVICTED)
+    }
+
+    /// Returns this denial if the budget has room for its headers, such as an expanded `Location`, and otherwise 503.
+    pub(crate) fn or_overloaded(self, charge: &Charge) -> Denial {
+        let bytes = self.headers.iter().map(|(_, value)| value_memory(value)).sum();
+        if charge.admits_head(bytes) { self } else { Denial::overloaded() }
     }
 
     pub(super) fn with<'v>(mut self, name: HeaderName, values: impl IntoIterator<Item = &'v HeaderValue>) -> Denial {

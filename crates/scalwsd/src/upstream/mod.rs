@@ -201,7 +201,16 @@ impl Pool {
         mut request: Request<Bytes>,
         deadline: Instant,
     ) -> Result<UpstreamResponse, SendError> {
-        if tokio::time::timeout_at(deadline, self.has_destination()).await != Ok(true) {
+        // The head is also held encoded.
+        let head = 2 * request_memory(request.uri(), request.headers());
+        if !self.budget().admits_head(head) {
+            return Err(SendError::evicted());
+        }
+        let charge = self.budget().pin(Cost { bytes: Cost::REQUEST_BYTES + head, descriptors: 0 });
+        charge.set_backend(self.id);
+
+        let has_destination = pin!(tokio::time::timeout_at(deadline, self.has_destination()));
+        if charge.unless_evicted(has_destination).await.ok_or_else(SendError::evicted)? != Ok(true) {
             let mut error = SendError::no_member();
             if let Some(name) = self.targets.authority() {
                 error.why = format!("{name} does not resolve to an allowed address");
@@ -219,9 +228,6 @@ impl Pool {
         if self.protocol != UpstreamProtocol::H2 {
             headers.remove(TE);
         }
-        let bytes = Cost::REQUEST_BYTES + 2 * request_memory(request.uri(), request.headers());
-        let charge = self.budget().pin(Cost { bytes, descriptors: 0 });
-        charge.set_backend(self.id);
         let attempts = Attempts {
             pool: self,
             charge: &charge,

@@ -20,6 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::budget::{self, Charge, ConnectionMemory};
 use crate::clock;
 use crate::protocol::body::{BodyError, ReceivedBody, RequestBody};
+use crate::protocol::headers::request_memory;
 use crate::protocol::http1::head::{ResponseHead, keep_alive_timeout, parse_response};
 use crate::protocol::http1::{Connection, Framing, WriteError, encode};
 use crate::protocol::http2::{CONNECTION_WINDOW, SEND_BUFFER, STREAM_WINDOW, send_body};
@@ -179,7 +180,15 @@ impl Sender {
 
         let body = ReceivedBody::http1(connection.response_body(framing));
         // If the response has come early, the upload continues beside its body.
-        self.upload = upload.map(|upload| spawn(upload.map(|result| matches!(result, Ok(true)))));
+        self.upload = upload.map(|upload| {
+            // The upload holds the encoded head, which the member may not have read.
+            let head_memory = charge.reserve_head(request_memory(request.uri(), request.headers()));
+            spawn(async move {
+                let result = upload.await;
+                drop(head_memory);
+                matches!(result, Ok(true))
+            })
+        });
         Ok(response.map(|()| body))
     }
 

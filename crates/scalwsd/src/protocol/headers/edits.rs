@@ -2,7 +2,7 @@
 
 use http::header::{COOKIE, HeaderMap, HeaderName, HeaderValue};
 
-use super::{is_controlled, parse_name};
+use super::{is_controlled, parse_name, value_memory};
 
 /// The header changes of one source, such as a filter, a policy or an authentication service.
 ///
@@ -80,6 +80,15 @@ impl HeaderEdits {
     /// Returns the names of the headers that are changed.
     pub fn names(&self) -> impl Iterator<Item = &HeaderName> {
         self.0.iter().map(|(name, _)| name)
+    }
+
+    /// Returns the memory of the values in bytes.
+    pub(crate) fn memory(&self) -> u64 {
+        let sizes = self.0.iter().map(|(_, edit)| match edit {
+            Edit::Remove => 0,
+            Edit::Set(value) | Edit::Add(value) => value_memory(value),
+        });
+        sizes.sum()
     }
 
     /// Changes the headers of a request: removes the aliases, and then applies the edits in order.
