@@ -9,10 +9,10 @@ use super::answers;
 use super::backend_tls::BACKEND_TLS;
 use super::ingress::NginxIngress;
 use super::inventory::Inventory;
-use super::keys::parse_bool;
 use super::nginx::Nginx;
 use super::plan::Plan;
 use super::report::{Compatibility, Decision, DecisionOption, Report};
+use super::typed_keys::parse_bool;
 use crate::output::sanitize;
 use crate::repository::shell::quoted;
 

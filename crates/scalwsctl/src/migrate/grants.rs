@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use translate::NamespacedName;
 
 use super::inventory::{Inventory, named};
-use super::keys::parse_bool;
 use super::nginx::Nginx;
 use super::plan::Plan;
 use super::report::{Compatibility, Remark};
+use super::typed_keys::parse_bool;
 
 /// The maximum length of an object's name.
 const NAME_MAX: usize = 253;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use translate::NamespacedName;
 use translate::objects::{HttpPath, Ingress, ServiceBackend};
 
-use super::keys::parse_bool;
+use super::keys::parse_switch;
 
 pub(super) struct NginxIngress {
     pub(super) object: Ingress,
@@ -39,7 +39,7 @@ impl NginxIngress {
 
     /// Returns whether an annotation is present and not false.
     pub(super) fn uses(&self, name: &str) -> bool {
-        self.annotations.get(name).is_some_and(|value| parse_bool(value) != Some(false))
+        self.annotations.get(name).is_some_and(|value| parse_switch(value) != Some(false))
     }
 
     /// Returns whether the proxy is the TLS client of the backends, which it is not with passthrough.

@@ -163,9 +163,14 @@ impl Inventory {
 
     /// Returns a ConfigMap's data, converting unquoted numbers and booleans to strings.
     pub(super) fn data(&self, name: &NamespacedName) -> Option<BTreeMap<String, String>> {
+        Some(self.untrimmed_data(name)?.into_iter().map(|(key, text)| (key, text.trim().to_owned())).collect())
+    }
+
+    /// Like [`Inventory::data`], but keeps the whitespace around each value.
+    pub(super) fn untrimmed_data(&self, name: &NamespacedName) -> Option<BTreeMap<String, String>> {
         let data =
             self.get(&ObjectId::new(ObjectKind::ConfigMap, name.clone()))?["data"].as_object().into_iter().flatten();
-        let raw = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
+        let raw = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         Some(data.filter(|(_, value)| !value.is_null()).map(|(key, value)| (key.clone(), raw(value))).collect())
     }
 }

@@ -3,11 +3,14 @@
 use serde_json::Value;
 
 use super::report::Compatibility::{self, Differs, NeedsDecision, Refused, Same};
+use super::typed_keys::parse_bool;
 
 /// The syntax of a value.
 #[derive(Clone, Copy)]
 pub(super) enum Syntax {
     Bool,
+    /// The `on` or `off` of an nginx directive.
+    Switch,
     Number,
     Size,
     /// A count and a size, such as `4 8k`, which are multiplied.
@@ -18,7 +21,7 @@ pub(super) enum Syntax {
     Numbers,
 }
 
-use Syntax::{Bool, Buffers, Number, Numbers, Size, Text, Texts};
+use Syntax::{Bool, Buffers, Number, Numbers, Size, Switch, Text, Texts};
 
 /// Keys that map directly to one setting.
 pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
@@ -32,8 +35,8 @@ pub(super) const DIRECT: &[(&str, &str, Syntax)] = &[
     ("proxy-next-upstream", "ingress.defaults.proxyNextUpstream", Texts),
     ("proxy-next-upstream-tries", "ingress.defaults.proxyNextUpstreamTries", Number),
     ("proxy-next-upstream-timeout", "ingress.defaults.proxyNextUpstreamTimeoutSeconds", Number),
-    ("proxy-request-buffering", "ingress.defaults.proxyRequestBuffering", Bool),
-    ("proxy-buffering", "ingress.defaults.proxyBuffering", Bool),
+    ("proxy-request-buffering", "ingress.defaults.proxyRequestBuffering", Switch),
+    ("proxy-buffering", "ingress.defaults.proxyBuffering", Switch),
     ("service-upstream", "ingress.defaults.serviceUpstream", Bool),
     ("custom-http-errors", "ingress.defaults.customHTTPErrors", Numbers),
     ("whitelist-source-range", "defaultAllowSourceRanges", Texts),
@@ -270,12 +273,12 @@ pub(super) fn unsupported(key: &str, value: &str) -> Option<(Compatibility, &'st
     })
 }
 
-/// Parses the booleans of Go's `strconv.ParseBool` and of nginx.
-pub(super) fn parse_bool(text: &str) -> Option<bool> {
+/// Parses a value that ingress-nginx passes on to nginx, or a boolean.
+pub(super) fn parse_switch(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
-        "1" | "t" | "true" | "on" => Some(true),
-        "0" | "f" | "false" | "off" => Some(false),
-        _ => None,
+        "on" => Some(true),
+        "off" => Some(false),
+        other => parse_bool(other),
     }
 }
 
@@ -288,6 +291,7 @@ impl Syntax {
     pub(super) fn read(self, text: &str) -> Value {
         let read = match self {
             Bool => parse_bool(text).map(Value::from),
+            Switch => parse_switch(text).map(Value::from),
             Number => text.parse::<u64>().ok().map(Value::from),
             Size => size(text).map(Value::from),
             Buffers => entries(text).try_fold(1_u64, |product, one| product.checked_mul(size(one)?)).map(Value::from),

@@ -34,6 +34,7 @@ mod settings;
 mod snippet;
 #[cfg(test)]
 mod tests;
+mod typed_keys;
 mod user_agents;
 pub(crate) mod verify;
 mod write;

@@ -7,9 +7,9 @@ use translate::{DecodeError, NamespacedName, Object, ObjectKind};
 
 use super::ingress::NginxIngress;
 use super::inventory::{Inventory, named};
-use super::keys::parse_bool;
 use super::plan::Plan;
 use super::report::Unrendered;
+use super::typed_keys::{self, Reading, parse_bool};
 use crate::cli::{MigrateArguments, reference};
 use crate::client::cluster::{list, text};
 use crate::repository::variables::{Names, has_variable};
@@ -165,9 +165,24 @@ impl Nginx {
         self.flags.get(flag).is_some_and(|value| parse_bool(value) == Some(true))
     }
 
-    /// Returns a key of the ConfigMap.
+    /// Returns the keys of the ConfigMap with their values exactly as they are written.
+    pub(super) fn written_keys(&self, inventory: &Inventory) -> BTreeMap<String, String> {
+        self.config_map.as_ref().and_then(|name| inventory.untrimmed_data(name)).unwrap_or_default()
+    }
+
+    /// Returns the keys of the ConfigMap with the values that are in effect, without those that ingress-nginx ignores.
+    pub(super) fn keys(&self, inventory: &Inventory) -> BTreeMap<String, String> {
+        let in_effect = |(key, text): (String, String)| match typed_keys::read(&key, &text) {
+            Reading::AsWritten => Some((key, text.trim().to_owned())),
+            Reading::Instead(value) => Some((key, value)),
+            Reading::Ignored(_) => None,
+        };
+        self.written_keys(inventory).into_iter().filter_map(in_effect).collect()
+    }
+
+    /// Returns one of [`Nginx::keys`].
     pub(super) fn key(&self, inventory: &Inventory, key: &str) -> Option<String> {
-        inventory.data(self.config_map.as_ref()?)?.remove(key)
+        self.keys(inventory).remove(key)
     }
 
     /// Returns the spec of the controller's pods, or null.

@@ -9,11 +9,11 @@ use translate::{ObjectId, ObjectKind};
 use super::decisions::qualify;
 use super::ingress::NginxIngress;
 use super::inventory::Inventory;
-use super::keys::parse_bool;
 use super::nginx::Nginx;
 use super::plan::Plan;
 use super::report::Compatibility::{NeedsDecision, NotChecked, Same};
 use super::report::Remark;
+use super::typed_keys::parse_bool;
 
 const PASSTHROUGH: &str = "ssl-passthrough";
 const MIRROR: &str = "mirror-target";

@@ -13,10 +13,12 @@ use super::keys::{self, DIRECT, Syntax};
 use super::nginx::Nginx;
 use super::report::Compatibility::{self, Differs, NeedsDecision, NotChecked, Refused, Same};
 use super::report::Remark;
+use super::typed_keys::{self, Reading, parse_bool};
 use super::{snippet, user_agents};
 use crate::client::cluster::list;
 
 const HEADERS: [(&str, &str); 2] = [("proxy-set-headers", "request"), ("add-headers", "response")];
+const SHOWN_CHARS_MAX: usize = 64;
 const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configmap"];
 
 /// Returns valid chart values for a release in `namespace`, and the remarks.
@@ -33,6 +35,7 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, namespace: &str) -> 
              services are unknown";
         converter.remark(NotChecked, "flags", why);
     }
+    converter.misread_keys(&nginx.written_keys(inventory));
     converter.plain_keys();
     converter.clients();
     converter.tls_versions();
@@ -69,7 +72,7 @@ pub(super) fn referenced_config_maps(inventory: &Inventory, nginx: &Nginx) -> Ve
 }
 
 fn input(inventory: &Inventory, nginx: &Nginx) -> BTreeMap<String, String> {
-    let mut input = nginx.config_map.as_ref().and_then(|name| inventory.data(name)).unwrap_or_default();
+    let mut input = nginx.keys(inventory);
     input.extend(nginx.flags.clone());
     // An empty value means unset, except where the default is a non-empty list.
     input.retain(|key, value| !value.is_empty() || key.ends_with("-locations"));
@@ -114,11 +117,31 @@ impl Converter {
     }
 
     fn is_on(&mut self, key: &'static str, path: &'static str) -> bool {
-        self.take(key, path).is_some_and(|value| keys::parse_bool(&value) == Some(true))
+        self.take(key, path).is_some_and(|value| parse_bool(&value) == Some(true))
     }
 
     fn set(&mut self, path: &str, value: impl Into<Value>) {
         *path.split('.').fold(&mut self.settings, |parent, name| &mut parent[name]) = value.into();
+    }
+
+    /// Remarks on each value that does not have the effect in ingress-nginx that its author expects.
+    fn misread_keys(&mut self, written: &BTreeMap<String, String>) {
+        let defaults = json!(ProxySettings::default());
+        for (key, text) in written {
+            let path = DIRECT.iter().find(|(name, ..)| name == key).map(|(_, path, _)| *path);
+            let shown = text.chars().take(SHOWN_CHARS_MAX).collect::<String>();
+            let effect = match typed_keys::read(key, text) {
+                Reading::AsWritten => continue,
+                Reading::Instead(value) => format!("ingress-nginx reads {shown:?} as {value}, so that applies"),
+                Reading::Ignored(expected) => {
+                    let default = path.and_then(|path| defaults.pointer(&format!("/{}", path.replace('.', "/"))));
+                    let default = default.map(|value| format!(" {value}")).unwrap_or_default();
+                    format!("ingress-nginx ignores {shown:?}, which is not {expected}, so the default{default} applies")
+                }
+            };
+            let fix = path.map_or_else(|| "correct the key and migrate again".to_owned(), |path| format!("set {path}"));
+            self.remark(Differs, key, format!("{effect} here too; to change that, {fix}"));
+        }
     }
 
     fn plain_keys(&mut self) {
@@ -137,7 +160,7 @@ impl Converter {
             // An annotation's difference also applies to its global default.
             let like =
                 annotations::entry(key.trim_start_matches("global-")).filter(|entry| !entry.difference.is_empty());
-            if keys::parse_bool(&text) != Some(false)
+            if keys::parse_switch(&text) != Some(false)
                 && key != "service-upstream"
                 && let Some(entry) = like
             {
@@ -338,7 +361,7 @@ impl Converter {
             }
             _ => "always_on",
         };
-        let ignores_parent = parent_based.is_some_and(|value| keys::parse_bool(&value) == Some(false));
+        let ignores_parent = parent_based.is_some_and(|value| parse_bool(&value) == Some(false));
         tracing["sampler"] = format!("{}{sampler}", if ignores_parent { "" } else { "parentbased_" }).into();
         if let Some(service) = service {
             tracing["serviceName"] = service.into();

@@ -9,6 +9,7 @@ use translate::annotations::{Treatment, entry};
 use super::{GUIDE, config_map, ingress, inventory, text, workload};
 use crate::migrate::report::Compatibility::{self, Differs, NeedsDecision, Same};
 use crate::migrate::report::Report;
+use crate::migrate::typed_keys::{self, Reading};
 use crate::migrate::{MigrateArguments, Nginx, answers, keys, write};
 
 const NAMES: &str = include_str!("ingress_nginx_names.txt");
@@ -152,6 +153,10 @@ fn every_flag_and_key_of_ingress_nginx_is_converted_harmless_or_fails() {
             let output = Installation::new().with(name, value).write();
             let said = || format!("{name}={value}: {}", output.text());
             assert!(output.result(name).is_some(), "{}", said());
+            if matches!(typed_keys::read(name, value), Reading::Ignored(_)) {
+                assert!(output.report.values == plain && output.result(name) == Some(Differs), "{}", said());
+                continue;
+            }
             if output.code() != 0 || output.report.values != plain {
                 continue;
             }

@@ -298,7 +298,8 @@ fn unconverted_keys_are_reported_and_security_keys_fail() {
         ("http-snippet", "x", Refused),
         ("enable-modsecurity", "true", Refused),
         ("enable-modsecurity", "false", Same),
-        ("proxy-read-timeout", "60s", NeedsDecision),
+        ("proxy-read-timeout", "60s", Differs),
+        ("proxy-read-timeout", "-1", NeedsDecision),
         ("use-gzip", "true", Same),
         ("otlp-collector-host", "me:secret@otel", NeedsDecision),
         ("otel-sampler", "AlwaysOff", Same),
@@ -333,6 +334,46 @@ fn a_setting_that_is_not_converted_as_written_names_the_value_that_applies() {
     ] {
         let remarks = of_keys(json!({key: value})).settings;
         assert!(remarks.iter().any(|remark| remark.about == key && remark.message.contains(instead)), "{remarks:#?}");
+    }
+}
+
+#[test]
+fn a_value_is_converted_as_ingress_nginx_reads_it_and_gets_a_remark() {
+    let with = |key: &str, value: Option<&str>| of_keys(json!({"proxy-real-ip-cidr": "10.0.0.0/8", key: value}));
+    for (key, written, in_effect) in [
+        ("ssl-redirect", "off", None),
+        ("ssl-redirect", "fALSE", None),
+        ("ssl-redirect", "false\n", None),
+        ("ssl-redirect", "", Some("false")),
+        ("hsts", "off", None),
+        ("use-forwarded-headers", "on", None),
+        ("use-proxy-protocol", "on", None),
+        ("disable-access-log", "on", None),
+        ("enable-modsecurity", "on", None),
+        ("proxy-read-timeout", "3600\n", None),
+        ("proxy-read-timeout", "0120", Some("80")),
+        ("proxy-next-upstream-tries", "", Some("0")),
+        ("http-redirect-code", "303", None),
+        ("custom-http-errors", "404 503", None),
+        ("custom-http-errors", "404, 200,x", Some("404")),
+    ] {
+        let report = with(key, Some(written));
+        assert_eq!(report.values, with(key, in_effect).values, "{key}: {written:?}");
+        assert_eq!(reported(&report, key), Some(Differs), "{key}: {written:?}");
+        let quoted = format!("{written:?}");
+        assert!(report.settings.iter().any(|remark| remark.message.contains(&quoted)), "{:#?}", report.settings);
+    }
+    let switches = of_keys(json!({"proxy-buffering": "on", "proxy-request-buffering": "off"})).values;
+    let expected = json!({"proxyBuffering": true, "proxyRequestBuffering": false});
+    assert_eq!(switches["fleet"]["settings"]["ingress"]["defaults"], expected);
+}
+
+#[test]
+fn only_a_value_that_ingress_nginx_accepts_opts_out_of_global_auth() {
+    for (value, namespaces) in [("false", json!(["a"])), ("off", Value::Null)] {
+        let keys = config_map("ingress-nginx-controller", json!({"global-auth-url": "https://sso.test/"}));
+        let values = report(&[keys, one(&[("enable-global-auth", value)])]).values;
+        assert_eq!(values["fleet"]["settings"]["tenancy"]["globalAuthOptOut"], namespaces, "{value}");
     }
 }
 
