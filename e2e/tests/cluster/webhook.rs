@@ -189,6 +189,10 @@ fn a_typo_is_refused_at_kubectl_apply() -> Result<()> {
     let mut pod = Pod::start(runtime.handle(), &plane, API_SERVER.parse()?, &token, &arguments)?;
     pod.until(TIMEOUT, "the typo is denied", || Ok(typo_is_denied(&plane)))?;
     only_added_faults_are_denied(&plane)?;
+    pod.until(TIMEOUT, "a snippet on a served Ingress is denied", || {
+        let result = apply(&plane, "live", "scalws", ["server-snippet", "a;"], &["--dry-run=server"]);
+        Ok(fails_with(result, &["denied the request", "would no longer be served"]).is_ok())
+    })?;
     only_the_api_server_is_told_what_is_missing(&plane, &pod)?;
     a_host_outside_the_domains_of_a_namespace_is_denied(&plane, &pod)?;
     the_controller_may_change_nothing_else(&plane)?;

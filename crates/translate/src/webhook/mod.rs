@@ -7,6 +7,7 @@ mod checks;
 mod classes;
 mod references;
 mod rollback;
+mod served;
 mod update;
 
 use serde::Deserialize;
@@ -55,9 +56,10 @@ pub struct Response {
 }
 
 impl Response {
-    /// Adds the warnings about missing objects and lost hosts, and denies the hosts of other namespaces' domains.
+    /// Adds the warnings about missing objects and lost hosts. Denies the hosts of other namespaces' domains, and an
+    /// update for which the fleet would reject a served Ingress.
     pub fn complete(&mut self, lookup: Lookup) {
-        self.faults.extend(messages(lookup.faults()));
+        self.faults.extend(messages(lookup.faults().chain(lookup.new_rejections())));
         // The cache may not have an object yet that the same `kubectl apply` has just written.
         let findings = lookup.findings().into_iter().map(|finding| Finding {
             message: format!("as last seen by the controller, {}", finding.message),
@@ -98,11 +100,7 @@ pub fn review(classes: &Classes, body: &[u8]) -> Option<(Response, Option<Refere
     let Checked { faults, warnings, ingress, .. } = checks::check(classes, object.clone());
     let (added, kept) = update::partition(classes, faults, object, &old_object);
     let references = if added.is_empty() {
-        ingress.map(|(ingress, parsed)| {
-            let previous = checks::check(classes, old_object).ingress;
-            let previous_hosts = previous.iter().flat_map(|(_, parsed)| parsed.domains.keys().cloned());
-            References::new(ingress, parsed, previous_hosts.collect())
-        })
+        ingress.map(|(ingress, parsed)| References::new(ingress, parsed, checks::check(classes, old_object).ingress))
     } else {
         None
     };

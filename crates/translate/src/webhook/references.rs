@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use config::Domain;
 
-use super::MESSAGES_MAX;
+use super::{MESSAGES_MAX, served};
 use crate::cluster::{FleetName, FleetSettings, Settings};
 use crate::engine::Engine;
 use crate::fleet::FleetState;
@@ -41,6 +41,8 @@ pub struct References {
     objects: Vec<ObjectId>,
     /// The hosts before an update. An Ingress that has them can still be edited.
     previous_hosts: BTreeSet<Domain>,
+    /// The Ingress before an update, if it had one of our classes.
+    previous: Option<Ingress>,
 }
 
 /// What the engine has for [`References`].
@@ -58,12 +60,20 @@ pub struct Lookup {
 }
 
 impl References {
-    pub(super) fn new(ingress: Ingress, parsed: Parsed, previous_hosts: BTreeSet<Domain>) -> References {
+    pub(super) fn new(ingress: Ingress, parsed: Parsed, previous: Option<(Ingress, Parsed)>) -> References {
+        let previous_hosts = previous.iter().flat_map(|(_, parsed)| parsed.domains.keys().cloned()).collect();
+        let previous = previous.map(|(ingress, _)| ingress);
         let services = parsed.routes().filter_map(|route| Some(Key::Backend(route.service.as_ref()?.0.clone())));
         let direct = services.chain(parsed.secrets().map(Key::Certificate));
         let objects = direct.chain(annotation_reads(&parsed)).filter_map(Key::into_referenced_object);
         let objects: BTreeSet<_> = objects.filter(|id| id.key().namespace == parsed.key.namespace).collect();
-        References { ingress, parsed, objects: objects.into_iter().take(LOOKUPS_MAX).collect(), previous_hosts }
+        References {
+            ingress,
+            parsed,
+            objects: objects.into_iter().take(LOOKUPS_MAX).collect(),
+            previous_hosts,
+            previous,
+        }
     }
 
     /// Does a bounded number of hash table lookups. Returns `None` if the engine does not have the fleet of the
@@ -143,6 +153,12 @@ impl Lookup {
             );
             Finding::warning(reasons::HOST_CONFLICT, field.to_string(), message)
         })
+    }
+
+    /// Returns why the fleet would stop serving the Ingress after an update.
+    pub(super) fn new_rejections(&self) -> Vec<Finding> {
+        let References { ingress, previous, .. } = &self.references;
+        previous.as_ref().map(|previous| served::faults(&self.fleet, previous, ingress)).unwrap_or_default()
     }
 
     /// Runs the stages of translation that resolve references, and keeps the findings about what is missing.

@@ -1,6 +1,7 @@
 //! The webhook denies only faults that a request adds, and without a lookup it reveals nothing of any namespace.
 
 mod references;
+mod served;
 mod updates;
 
 use std::sync::{Arc, LazyLock};
