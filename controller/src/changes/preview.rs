@@ -49,7 +49,10 @@ pub(crate) fn preview(mut cluster: ClusterState, before: &Translation, objects: 
                 spans_namespaces: false,
             };
             if let Some(invalid) = translate::invalid_access_control(new) {
-                let message = format!("{}: {}; the last good settings would stay", invalid.field, invalid.why);
+                let message = format!(
+                    "{}: {}; the last good settings would stay, apart from new blockedSourceRanges",
+                    invalid.field, invalid.why
+                );
                 effects.insert(effect(EffectKind::Warning, message));
                 continue;
             } else if new.spec != old.spec {

@@ -1,6 +1,8 @@
 //! Decides which settings of one ProxyFleet are translated: those of the object, or the last good ones. They are never
-//! mixed, because a mixture can admit a client that both versions deny.
+//! mixed, because a mixture can admit a client that both versions deny. Only new blocked ranges, which admit nobody, are
+//! taken from invalid settings.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proxy_api::Digest;
@@ -28,6 +30,24 @@ pub struct LastGood {
     result: String,
     /// The [`digest`] of the settings that were rolled back, and why.
     rolled_back: Option<(Digest, String)>,
+}
+
+impl LastGood {
+    /// Adds the blocked ranges of `wanted`. They are stored, so that neither another mistake nor a rollback lifts them.
+    fn add_blocked_ranges(&mut self, wanted: &ProxySettings) {
+        let blocked = &mut self.settings.blocked_source_ranges;
+        let mut only_old = BTreeSet::from_iter(blocked.iter().copied());
+        if wanted.blocked_source_ranges.iter().all(|range| only_old.contains(range)) {
+            return;
+        }
+        for range in &wanted.blocked_source_ranges {
+            only_old.remove(range);
+        }
+
+        // A full list loses only ranges that the administrator has removed.
+        let all = wanted.blocked_source_ranges.iter().copied().chain(only_old);
+        *blocked = all.take(ProxySettings::NETWORKS_MAX).collect();
+    }
 }
 
 fn digest(settings: &ProxySettings) -> Digest {
@@ -70,12 +90,14 @@ impl FleetSettings {
             good.generation = 0;
         }
         if let Some(invalid) = translate::invalid_access_control(&self.wanted) {
+            let Some(good) = &mut self.last_good else { return Rollout::default() };
+            good.add_blocked_ranges(&spec.settings);
             let message = format!(
-                "{}: {}; this is an access control setting, so all proxies keep the last good settings",
+                "{}: {}; this is an access control setting, so all proxies keep the last good settings, apart from \
+                 new blockedSourceRanges",
                 invalid.field, invalid.why
             );
-            let rejected = Rollout { state: RolloutState::Rejected, message };
-            return if self.last_good.is_some() { rejected } else { Rollout::default() };
+            return Rollout { state: RolloutState::Rejected, message };
         }
         let first =
             || LastGood { uid: metadata.uid.to_string(), settings: (*spec.settings).clone(), ..LastGood::default() };
@@ -159,6 +181,43 @@ mod tests {
     fn fleet(rollout: &Value, settings: &Value) -> ProxyFleet {
         let spec = json!({"workload": {"kind": "Deployment", "name": "a"}, "rollout": rollout, "settings": settings});
         serde_json::from_value(json!({"metadata": {"namespace": "a", "name": "a"}, "spec": spec})).unwrap()
+    }
+
+    fn invalid_with(blocked: &Value) -> ProxyFleet {
+        let global_auth = json!({"url": "http://sso.test/$no_such_variable"});
+        fleet(
+            &json!({}),
+            &json!({"blockedSourceRanges": blocked, "blockedUserAgents": ["a"], "globalAuth": global_auth}),
+        )
+    }
+
+    #[test]
+    fn invalid_settings_add_blocked_ranges_and_remove_none() {
+        let blocking = |ranges: Value| fleet(&json!({}), &json!({"blockedSourceRanges": ranges}));
+        let mut settings = FleetSettings::new(blocking(json!(["192.0.2.1"])));
+        settings.reconcile();
+
+        for wanted in [json!(["192.0.2.2"]), json!([])] {
+            settings.wanted = invalid_with(&wanted);
+            let state = settings.reconcile().state;
+            assert_eq!(state, RolloutState::Rejected);
+            assert_eq!(*settings.object(state), Object::ProxyFleet(blocking(json!(["192.0.2.2", "192.0.2.1"])).into()));
+        }
+
+        settings.wanted = blocking(json!([]));
+        let state = settings.reconcile().state;
+        assert_eq!(*settings.object(state), Object::ProxyFleet(blocking(json!([])).into()));
+    }
+
+    #[test]
+    fn invalid_settings_cannot_grow_the_blocked_ranges_beyond_their_limit() {
+        let mut settings = FleetSettings::new(fleet(&json!({}), &json!({"blockedSourceRanges": ["192.0.2.1"]})));
+        settings.reconcile();
+        let full = (0..ProxySettings::NETWORKS_MAX).map(|number| format!("2001:db8::{number:x}"));
+        settings.wanted = invalid_with(&full.collect());
+        settings.reconcile();
+        let blocked = settings.last_good.unwrap().settings.blocked_source_ranges;
+        assert_eq!(blocked, settings.wanted.spec.settings.blocked_source_ranges);
     }
 
     #[test]

@@ -125,6 +125,17 @@ fn invalid_access_control_keeps_the_last_good_settings_and_fails_closed_without_
 }
 
 #[test]
+fn a_new_blocked_range_applies_while_another_setting_is_invalid() -> Result<()> {
+    let fixture = Fixture::start(1)?;
+    let global_auth = json!({"url": "http://sso.test/$no_such_variable"});
+    fixture
+        .shop
+        .write("fleet.yaml", &fleet(json!({"globalAuth": global_auth, "blockedSourceRanges": ["127.0.0.1"]})))?;
+    fixture.ctl("wait", 1, &["globalAuth.url", "new blockedSourceRanges"])?;
+    until(TIMEOUT, "the client is blocked", || Ok(fixture.response(&host(0))? == "403"))
+}
+
+#[test]
 fn a_nearly_full_budget_is_reported_until_it_is_raised() -> Result<()> {
     const USED: &str = "scalws_controller_budget_used_ratio";
     let budget = json!({"tenancy": {"budget": {"namespaces": {"blog": 20 << 10}}}});

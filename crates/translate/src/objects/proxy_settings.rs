@@ -78,6 +78,9 @@ pub struct ProxySettings {
 }
 
 impl ProxySettings {
+    /// The maximum length of a list of source ranges.
+    pub const NETWORKS_MAX: usize = super::settings_schema::NETWORKS_MAX;
+
     /// Returns whether the fleet blocks, denies or allows any source range.
     pub fn has_address_lists(&self) -> bool {
         let lists = [&self.blocked_source_ranges, &self.default_allow_source_ranges, &self.default_deny_source_ranges];

@@ -5,6 +5,8 @@ use config::text::changeable_header;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Value, json};
 
+/// The maximum length of a list of networks.
+pub(super) const NETWORKS_MAX: usize = 4096;
 /// A DNS label (RFC 1123 section 2.1).
 pub(super) const LABEL: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
 /// A DNS name in lower case.
@@ -85,7 +87,7 @@ fn ruled_text(length_max: usize, cel: &str, rule: &Rule) -> Value {
 }
 
 pub(super) fn networks(_: &mut SchemaGenerator) -> Schema {
-    list(4096, ruled_text(49, "isCIDR(self) || isIP(self)", &NETWORK))
+    list(NETWORKS_MAX, ruled_text(49, "isCIDR(self) || isIP(self)", &NETWORK))
 }
 
 pub(super) fn header_names(_: &mut SchemaGenerator) -> Schema {
