@@ -17,7 +17,12 @@ pub(crate) fn findings(
              if that is a mistake. This warning ends after an hour"
         ))
     }));
-    for (section, policies) in policies.into_iter().flatten() {
+    let Some(policies) = policies else { return findings };
+    if let Some(why) = &policies.missing_section {
+        findings.push(warning(format!("{why}. Until then, its requests are not served")));
+        return findings;
+    }
+    for (section, policies) in &policies.by_section {
         if let Some((section, policy)) = section.as_ref().zip(policies.first())
             && !object.has_section(section)
         {

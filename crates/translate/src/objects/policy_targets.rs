@@ -2,13 +2,25 @@
 
 use std::collections::BTreeSet;
 
-use super::{GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId, ObjectKind, PolicyTarget};
+use super::{
+    GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId, ObjectKind, PolicyTarget, RoutePolicySpec,
+};
 
 impl PolicyTarget {
     /// Returns the object that a policy in `namespace` targets, or `None` if the kind is not supported.
     pub(crate) fn id(&self, namespace: &str) -> Option<ObjectId> {
         let kind = PolicyTarget::KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(&self.kind))?;
         Some(ObjectId::new(ObjectKind::parse(kind)?, NamespacedName::new(namespace, &self.name)))
+    }
+}
+
+impl RoutePolicySpec {
+    /// Returns whether a target would admit more clients without the policy.
+    pub(crate) fn controls_access(&self) -> bool {
+        let has_address_list = self.allow_source_ranges.is_some() || !self.deny_source_ranges.is_empty();
+        let has_authentication =
+            self.basic_auth.is_some() || self.external_auth.is_some() || self.jwt.is_some() || self.oidc.is_some();
+        has_address_list || has_authentication || !self.rules.is_empty()
     }
 }
 

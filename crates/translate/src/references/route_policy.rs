@@ -30,8 +30,15 @@ pub(crate) struct RoutePolicy {
     pub(crate) targets: Vec<(String, SubrequestTarget)>,
 }
 
-/// The policies whose `targetRefs` name one object, by `sectionName`, oldest first. Includes invalid policies.
-pub(crate) type TargetPolicies = BTreeMap<Option<String>, Vec<Arc<RoutePolicy>>>;
+/// The policies whose `targetRefs` name one object. Includes invalid policies.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TargetPolicies {
+    /// By `sectionName`, oldest first.
+    pub(crate) by_section: BTreeMap<Option<String>, Vec<Arc<RoutePolicy>>>,
+    /// Why the rules or listeners of the object are not served: an access policy names one that does not exist, and any
+    /// of the others may be that one under a new name.
+    pub(crate) missing_section: Option<String>,
+}
 
 /// A valid RoutePolicy. It depends on no fleet, so a resource name always has one content.
 #[derive(Clone, PartialEq, Eq)]

@@ -130,12 +130,42 @@ pub(crate) fn build(
         let result = Arc::new(RoutePolicy { key: key.clone(), compiled, targets });
         // An invalid policy keeps its targets, so that they fail closed.
         for (target, section) in object.policy_targets() {
-            all.by_target.entry(target).or_default().entry(section).or_default().push(Arc::clone(&result));
+            let by_section = &mut all.by_target.entry(target).or_default().by_section;
+            by_section.entry(section).or_default().push(Arc::clone(&result));
+        }
+        // The invalid part of a policy may be its access control.
+        let closed = if spec.controls_access() || own.is_err() { missing_sections(view, object) } else { Vec::new() };
+        for (target, why) in &closed {
+            all.by_target.entry(target.clone()).or_default().missing_section.get_or_insert_with(|| why.clone());
         }
         all.by_name.insert(key.clone(), result);
-        all.drafts.insert(object.id(), draft(view, (whole, policy), own.err(), bad_reference, findings));
+        all.drafts.insert(object.id(), draft(view, (whole, policy), own.err(), bad_reference, &closed, findings));
     }
     all
+}
+
+/// Returns the targets that lack a listener or rule that `policy` names, each with a message. A target that the policy
+/// also names as a whole loses nothing, and is left out.
+fn missing_sections(view: &dyn TargetView, policy: &Object) -> Vec<(ObjectId, String)> {
+    let targets = policy.policy_targets();
+    let mut missing = Vec::new();
+    for (target, section) in &targets {
+        let Some((object, section)) = view.target(target).zip(section.as_deref()) else { continue };
+        if object.has_section(section) || targets.contains(&(target.clone(), None)) {
+            continue;
+        }
+        let what = if target.kind().is_route() { "rule" } else { "listener" };
+        let why = format!(
+            "RoutePolicy {} protects the {what} {:?}, which {} {} does not have; restore the name, or correct the \
+             policy's sectionName",
+            policy.key(),
+            shorten(section),
+            target.kind(),
+            target.key()
+        );
+        missing.push((target.clone(), why));
+    }
+    missing
 }
 
 fn above_namespace_limit(limit: &str) -> Problem {
@@ -159,12 +189,13 @@ fn check_decoded(whole: &GatewayObject, policy: &DecodedRoutePolicy, total_bytes
     }
 }
 
-/// Builds the status. `invalid` is a problem of the policy itself.
+/// Builds the status. `invalid` is a problem of the policy itself, and `closed` has its [`missing_sections`].
 fn draft(
     view: &dyn TargetView,
     (whole, policy): (&GatewayObject, &DecodedRoutePolicy),
     invalid: Option<Problem>,
     bad_reference: Option<Problem>,
+    closed: &[(ObjectId, String)],
     mut findings: Vec<Finding>,
 ) -> Arc<Draft> {
     let namespace = whole.metadata.namespace();
@@ -178,16 +209,17 @@ fn draft(
             }
             _ => return None,
         };
-        let message =
-            format!("{} {} {what}, so the policy has no effect there; correct the reference", id.kind(), id.key());
+        let is_closed = closed.iter().any(|(target, _)| *target == id);
+        let effect = if is_closed { "none of them is served" } else { "the policy has no effect there" };
+        let message = format!("{} {} {what}, so {effect}; correct the reference", id.kind(), id.key());
         Some(Problem::new("TargetNotFound", format!("spec.targetRefs[{at}]"), message))
     });
     let missing: Vec<_> = missing.collect();
-    let closed = |problem: Problem| {
+    let with_effect = |problem: Problem| {
         problem.so("the Ingresses and routes that use the policy are not served until this is fixed")
     };
-    let invalid = invalid.map(closed);
-    let bad_reference = bad_reference.map(closed);
+    let invalid = invalid.map(with_effect);
+    let bad_reference = bad_reference.map(with_effect);
     let unusable = invalid.clone().or_else(|| bad_reference.clone().map(|it| Problem { reason: "Invalid", ..it }));
     let no_target = if missing.len() == targets.len() { missing.first() } else { None };
     let conditions = vec![

@@ -66,7 +66,7 @@ impl View<'_> {
 
     pub(crate) fn parent_draft(&self, id: &ObjectId) -> Option<Arc<Draft>> {
         let parent = self.stages.admitted_parent(id)?;
-        let policies = self.policies_of(id).into_iter().flat_map(|sections| sections.values().flatten());
+        let policies = self.policies_of(id).into_iter().flat_map(|all| all.by_section.values().flatten());
         let affected = crate::model::Condition::affected(&id.key().namespace, policies.map(|policy| &policy.key));
         Some(status::draft(self, &parent, self.stages.gateway.resolved.get(id)?, self.uncovered(id), affected))
     }

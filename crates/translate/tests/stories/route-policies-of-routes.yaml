@@ -139,7 +139,7 @@ stories:
       Gateway/a/g: *gateway
       HTTPRoute/a/r: {parentRefs: [{name: g}], rules: [{filters: [*p]}]}
       RoutePolicy/a/p: {rules: [{redirect: {url: /new}}], targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: gone}, *g]}
-      RoutePolicy/a/q: {denySourceRanges: *some, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: g, sectionName: gone}]}
+      RoutePolicy/a/q: {maxBodyBytes: 1, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: g, sectionName: gone}]}
     expect:
       actions: {h.x.io:80 prefix /: {policies: [a/p/RoutePolicy]}}
       conditions:
@@ -152,6 +152,67 @@ stories:
       - "RoutePolicy/a/p Warning ReferenceInvalid: spec.targetRefs[0]: HTTPRoute a/gone does not exist"
       - RoutePolicy/a/q Warning ReferenceInvalid ... has no listener or rule named "gone"
       - Gateway/a/g Warning PolicyDetached ... RoutePolicy a/q has no effect
+
+  an access policy whose rule was renamed closes that route and no other:
+    gatewayApi:
+      Gateway/a/g: *gateway
+      HTTPRoute/a/r: {parentRefs: [{name: g}], rules: [{name: admin-v2, matches: [{path: {value: /admin}}], backendRefs: *web}]}
+      HTTPRoute/a/s: {parentRefs: [{name: g}], rules: [{backendRefs: *web}]}
+      RoutePolicy/a/p: {allowSourceRanges: *some, targetRefs: [&admin {group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admin}]}
+    expect:
+      actions:
+        h.x.io:80 prefix /admin: *closed
+        h.x.io:80 prefix /: &served {action: {forward: {}}}
+      findings:
+      - 'HTTPRoute/a/r Warning RuleInvalid: spec.rules[0]: RoutePolicy a/p protects the rule "admin", which HTTPRoute a/r does not have'
+      - HTTPRoute/a/r Warning PolicyDetached ... its requests are not served
+      - RoutePolicy/a/p Warning ReferenceInvalid ... so none of them is served
+
+  an invalid policy whose rule was renamed closes the route:
+    gatewayApi:
+      Gateway/a/g: *gateway
+      HTTPRoute/a/r: {parentRefs: [{name: g}], rules: [{backendRefs: *web}]}
+      RoutePolicy/a/p: {basicAuht: {secretName: users}, targetRefs: [*admin]}
+    expect:
+      actions: {h.x.io:80 prefix /: *closed}
+      findings: [HTTPRoute/a/r Warning RuleInvalid, HTTPRoute/a/r Warning PolicyDetached, RoutePolicy/a/p Warning Rejected, RoutePolicy/a/p Warning ReferenceInvalid]
+
+  a missing rule closes nothing if the policy also names the whole route:
+    gatewayApi:
+      Gateway/a/g: *gateway
+      HTTPRoute/a/r: {parentRefs: [{name: g}], rules: [{backendRefs: *web}]}
+      RoutePolicy/a/p: {allowSourceRanges: *some, targetRefs: [*admin, {group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}]}
+    expect:
+      actions: {h.x.io:80 prefix /: {policies: [a/p/RoutePolicy], action: {forward: {}}}}
+      findings: [HTTPRoute/a/r Warning PolicyDetached, RoutePolicy/a/p Warning ReferenceInvalid]
+
+  an access policy whose listener was renamed closes the listeners of that Gateway or ListenerSet only:
+    gatewayApi:
+      Gateway/a/g:
+        gatewayClassName: scalws
+        allowedListeners: {namespaces: {from: All}}
+        listeners: [{name: http, port: 80, protocol: HTTP, hostname: g.x.io}, {name: tcp, port: 9000, protocol: TCP}]
+      ListenerSet/b/one: {parentRef: {namespace: a, name: g}, listeners: [{name: http, port: 80, protocol: HTTP, hostname: one.x.io}]}
+      ListenerSet/b/two: {parentRef: {namespace: a, name: g}, listeners: [{name: http, port: 80, protocol: HTTP, hostname: two.x.io}]}
+      HTTPRoute/a/r: {parentRefs: [{name: g}], rules: [{backendRefs: *web}]}
+      TCPRoute/a/r: {parentRefs: [{name: g}], rules: [{backendRefs: *web}]}
+      HTTPRoute/b/r: {parentRefs: [{kind: ListenerSet, name: one}, {kind: ListenerSet, name: two}], rules: [{backendRefs: *web}]}
+      RoutePolicy/a/p: {basicAuth: {secretName: users}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: g, sectionName: gone}]}
+      RoutePolicy/b/p: {denySourceRanges: *some, targetRefs: [{group: gateway.networking.k8s.io, kind: ListenerSet, name: two, sectionName: gone}]}
+    expect:
+      actions:
+        g.x.io:80 prefix /: *closed
+        "*:9000 stream": {action: {stream: []}}
+        one.x.io:80 prefix /: *served
+        two.x.io:80 prefix /: *closed
+      findings:
+      - Gateway/a/g Warning PolicyDetached ... protects the listener "gone"
+      - ListenerSet/b/two Warning PolicyDetached
+      - HTTPRoute/a/r Warning RuleInvalid ... which Gateway a/g does not have
+      - TCPRoute/a/r Warning RuleInvalid
+      - HTTPRoute/b/r Warning RuleInvalid ... which ListenerSet b/two does not have
+      - RoutePolicy/a/p Warning ReferenceInvalid
+      - RoutePolicy/b/p Warning ReferenceInvalid
 
   a stream gets address lists, and refuses all traffic with authentication:
     fleet: {blockedUserAgents: [bot]}

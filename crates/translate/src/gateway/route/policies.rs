@@ -34,8 +34,13 @@ pub(super) type Inherited<'a> = Result<Vec<(Level, &'a RoutePolicy)>, String>;
 
 /// Returns the policies that target an object or a section. One more than a route can have is enough to reject it.
 fn attached<'a>(view: &'a dyn PolicyView, target: &ObjectId, section: Option<&str>) -> &'a [Arc<RoutePolicy>] {
-    let all = view.policies_of(target).and_then(|all| all.get(&section.map(str::to_owned)));
+    let all = view.policies_of(target).and_then(|all| all.by_section.get(&section.map(str::to_owned)));
     all.map_or(&[], |all| &all[..all.len().min(POLICIES_MAX + 1)])
+}
+
+/// See [`TargetPolicies::missing_section`].
+fn missing_section<'a>(view: &'a dyn PolicyView, target: &ObjectId) -> Option<&'a String> {
+    view.policies_of(target)?.missing_section.as_ref()
 }
 
 /// The policies that a route inherits, by fleet, port and hostname of the listener.
@@ -67,6 +72,12 @@ impl<'a> ListenerPolicies<'a> {
                 }
 
                 let parent = &site.listener.parent;
+                if let Some(why) = missing_section(view, parent)
+                    && may_serve(view, fleet, port, site)
+                {
+                    errors.insert(key, Err(why.clone()));
+                }
+
                 let own = [
                     (Level::Gateway, attached(view, &gateway, None)),
                     (Level::ListenerSet, if *parent == gateway { &[] } else { attached(view, parent, None) }),
@@ -164,6 +175,9 @@ impl<'a> PolicyContext<'a> {
     ) -> Result<Vec<BoundPolicy<'a>>, Problem> {
         let invalid = |field: &str, why: String| Problem::new("PolicyInvalid", field, why);
         let inherited = self.inherited.map_err(|why| invalid(field, why.to_owned()))?;
+        if let Some(why) = missing_section(self.view, self.route) {
+            return Err(invalid(field, why.clone()));
+        }
 
         let mut all: Vec<_> = inherited.iter().map(|(level, policy)| (field, *policy, *level)).collect();
         let of_rule = rule_name.map_or(&[][..], |name| attached(self.view, self.route, Some(name)));

@@ -260,3 +260,25 @@ fn a_target_is_warned_for_an_hour_when_a_policy_stops_covering_it() {
         assert!(warnings(&engine, target, reasons::POLICY_DETACHED)[0].contains("renamed"));
     }
 }
+
+#[test]
+fn renaming_the_section_of_an_access_policy_closes_its_target_until_the_name_is_back() {
+    let (parent, own) = (gateway("infra", 0, None), forwarding(route("infra", 5, HOST)));
+    for (target, name) in [(&parent, "/spec/listeners/0/name"), (&own, "/spec/rules/0/name")] {
+        let reference = json!({
+            "group": "gateway.networking.k8s.io", "kind": target["kind"], "name": target["metadata"]["name"],
+            "sectionName": target.pointer(name).unwrap(),
+        });
+        let mut engine = start(&[parent.clone(), own.clone(), policy("infra", json!([reference]))]);
+        let protected = outcome(&engine, HOST);
+        assert_ne!(protected, Outcome::Status(500));
+
+        let mut renamed = target.clone();
+        *renamed.pointer_mut(name).unwrap() = "renamed".into();
+        step(&mut engine, puts(&[renamed]));
+        assert_eq!(outcome(&engine, HOST), Outcome::Status(500), "{target}");
+
+        step(&mut engine, puts(std::slice::from_ref(target)));
+        assert_eq!(outcome(&engine, HOST), protected, "{target}");
+    }
+}
