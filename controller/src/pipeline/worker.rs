@@ -36,7 +36,7 @@ use super::quarantine::Quarantine;
 use super::safeguards::Safeguards;
 use super::translator::Translator;
 use super::watchdog::Watchdog;
-use crate::deletion_guard::{DeletionGuard, SavedCounts};
+use crate::deletion_guard::{BrokenFiles, DeletionGuard, SavedCounts};
 use crate::source::{Batch, Seen, Source};
 
 /// The state of the pipeline thread.
@@ -48,6 +48,7 @@ pub struct Worker {
 
     // The stages, in the order in which a change passes them.
     source: Source,
+    broken_files: BrokenFiles,
     guard: DeletionGuard,
     pending: Pending,
     safeguards: Safeguards,
@@ -99,6 +100,7 @@ impl Worker {
             clock: Clock::start(),
             rescans: Rescans::default(),
             source,
+            broken_files: BrokenFiles::default(),
             guard,
             pending: Pending::default(),
             safeguards: Safeguards::new(publisher.status()),
@@ -202,6 +204,9 @@ impl Worker {
 
     /// Starts the rescans that callers have requested, and those with which the guard verifies paused deletions.
     fn start_due_rescans(&mut self) {
+        if self.broken_files.is_list_due() {
+            self.start_rescan(None);
+        }
         // Let pending deletion events arrive first, or the guard would take them for a suspicious list.
         if self.rescans.is_requested() && !self.source.is_settling() {
             let ticket = self.start_rescan(None);
@@ -220,10 +225,15 @@ impl Worker {
         ticket
     }
 
+    /// Returns why updates are paused, if they are.
+    fn paused(&self) -> Option<String> {
+        self.broken_files.paused().or_else(|| self.guard.paused())
+    }
+
     /// Replies to the callers whose rescan is complete and published.
     fn reply_to_rescans(&mut self) {
         for reply in self.rescans.take_published(self.source.synced_ticket(), &self.pending.backlog) {
-            let scan = match self.guard.paused() {
+            let scan = match self.paused() {
                 Some(why) => Scan::Paused(why),
                 None => Scan::Published(self.publisher.fleets.targets()),
             };

@@ -169,7 +169,7 @@ impl Report {
             return;
         }
         match &paused {
-            Some(why) => tracing::warn!(why, "mass deletion detected; updates paused"),
+            Some(why) => tracing::warn!(why, "updates paused"),
             None => tracing::info!("updates resumed"),
         }
         self.objects.edit().paused = paused;

@@ -293,6 +293,41 @@ async fn only_a_permanent_nack_completes_a_wait() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_start_publishes_nothing_until_a_broken_file_is_fixed_removed_or_confirmed() {
+    let invalid = ingress("c", "c.example").replace("- host: c.example", "- host: [1]");
+    let too_long = "#".repeat(manifests::MAX_FILE_BYTES + 1);
+    for (text, remedy) in [("kind: [", "fix"), (&invalid, "remove"), (&too_long, "fix"), ("kind: [", "confirm")] {
+        let controller = Controller::start(&[("a.yaml", ingress("a", "a.example")), ("c.yaml", text.to_owned())]);
+        controller.write_manifest("b.yaml", &ingress("b", "b.example"));
+        let (code, response) = controller.wait(&[], 10_000).await;
+        assert_eq!(code, 409, "{response}");
+        for why in [&response["paused"]["message"], &controller.status().await["paused"]] {
+            assert!(why.as_str().unwrap().starts_with("fix or remove the file c.yaml ("), "{why}");
+        }
+        assert!(!controller.publisher.fleets.is_published());
+
+        match remedy {
+            "fix" => controller.write_manifest("c.yaml", &ingress("c", "c.example")),
+            "remove" => fs::remove_file(controller.dir.path().join("manifests/c.yaml")).unwrap(),
+            _ => assert_eq!(controller.call("POST", "/v1/confirm", Value::Null).await.0, 200),
+        }
+        let objects = if remedy == "fix" { 3 } else { 2 };
+        controller.until("the first publication", || controller.active_objects() == objects).await;
+        assert!(controller.status().await["paused"].is_null(), "{remedy}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invalid_object_that_protects_nothing_does_not_delay_a_start() {
+    let service = SERVICE.replace("port: 80,", "port: [],");
+    let controller = Controller::start(&[("a.yaml", ingress("a", "a.example")), ("service.yaml", service)]);
+    controller.until("the first publication", || controller.generation() == 1).await;
+    controller.worker.rescan().await.unwrap();
+    let file = controller.object("File//service.yaml").await;
+    assert_eq!(events(&file), [("Warning".to_owned(), "ManifestInvalid".to_owned())]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_edit_is_reported_on_the_object_and_the_file() {
     let controller = Controller::start(&two_ingresses());
     controller.until("the first publication", || controller.generation() == 1).await;
@@ -491,8 +526,10 @@ async fn the_status_of_many_objects_names_each_once_and_in_order() {
         text += "---\n";
     }
     let broken = "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: broken}\nspec: 7\n".to_owned();
-    let controller = Controller::start(&[("all.yaml", text), ("broken.yaml", broken)]);
+    let controller = Controller::start(&[("all.yaml", text)]);
     controller.until("the first publication", || controller.generation() == 1).await;
+    controller.write_manifest("broken.yaml", &broken);
+    controller.worker.rescan().await.unwrap();
     let status = controller.status().await;
     let mut objects: Vec<String> = (0..200).map(|n| format!("Ingress/default/i-{n}")).collect();
     objects.extend((0..100).map(|n| format!("Ingress/default/other-{n}")));

@@ -238,6 +238,11 @@ impl Index {
         self.paths.range(FilePath::from(directory)..).take_while(|path| path.starts_with(directory)).cloned().collect()
     }
 
+    /// Returns whether a file, or any file below a directory, owns an object.
+    pub(crate) fn has_objects_below(&self, path: &Path) -> bool {
+        self.files_below(path).iter().filter_map(|file| self.files.get(file)).any(|state| !state.owns.is_empty())
+    }
+
     /// Returns the number of files, including unreadable ones.
     pub fn files(&self) -> usize {
         self.files.len()

@@ -288,8 +288,12 @@ impl Directory {
     /// Returns the changed findings, noting that unreadable files keep their objects.
     fn take_findings(&mut self) -> Vec<(PathBuf, Vec<FileFinding>)> {
         let mut findings = self.index.take_findings();
-        for finding in findings.iter_mut().flat_map(|(_, findings)| findings).filter(|f| f.reason == UNREADABLE) {
-            finding.message.push_str("; keeping its previous objects");
+        for (path, findings) in &mut findings {
+            for finding in findings.iter_mut().filter(|finding| finding.reason == UNREADABLE) {
+                if self.index.has_objects_below(path) {
+                    finding.message.push_str("; keeping its previous objects");
+                }
+            }
         }
         findings
     }

@@ -74,6 +74,37 @@ async fn an_invalid_file_is_reported_and_keeps_its_last_good_objects() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_broken_file_is_named_at_a_start_and_a_restart_does_not_drop_its_protection() -> Result<()> {
+    const PAUSED: &str = "updates are paused: fix or remove the file admin.yaml (not valid YAML";
+    let backend = "{service: {name: assets, port: {number: 8080}}}";
+    let admin = format!(
+        "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata:\n  name: admin\n  namespace: shop\n  \
+         annotations: {{nginx.ingress.kubernetes.io/allowlist-source-range: 10.0.0.0/8}}\nspec:\n  \
+         ingressClassName: nginx\n  rules:\n  - host: assets.example.com\n    \
+         http: {{paths: [{{path: /admin, pathType: Prefix, backend: {backend}}}]}}\n"
+    );
+    let broken = format!("{admin}[");
+    let shop = Shop::copy()?;
+    shop.write("admin.yaml", &broken)?;
+    let up = Up::start(&shop.manifests(), &shop.state(), &Options { replicas: 1, ..Options::default() })?;
+    until(TIMEOUT, "up names the file", || Ok(up.logs().contains(PAUSED)))?;
+    shop.write("admin.yaml", &admin)?;
+    until(TIMEOUT, "up prints its banner", || Ok(up.logs().contains("Live: ")))?;
+    assert_eq!(get(up.file().http, "assets.example.com", "/admin").await?.status, StatusCode::FORBIDDEN);
+
+    shop.write("admin.yaml", &broken)?;
+    up.restart("scalws-controller", "")?;
+    let paused = up.wait_output("60s")?;
+    ensure!(paused.status.code() == Some(3) && stderr(&paused).contains(PAUSED), "{}", stderr(&paused));
+    assert_eq!(get(up.file().http, "assets.example.com", "/admin").await?.status, StatusCode::FORBIDDEN);
+
+    shop.remove("admin.yaml")?;
+    ensure_still_serving(&shop, &up, "after.example.com").await?;
+    assert_eq!(get(up.file().http, "assets.example.com", "/admin").await?.status, StatusCode::OK);
+    up.stop()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn special_files_do_not_block_updates() -> Result<()> {
     let shop = Shop::copy()?;
     let up = start(&shop)?;

@@ -89,11 +89,12 @@ async fn keys_and_passwords_never_leak() -> Result<()> {
     shop.write("shop/canary-tls.yaml", &first.secret("shop", "canary-tls", &first.key))?;
     shop.write("shop/canary.yaml", &ingress_tls("shop", "canary", HOST, "web", 80, "canary-tls"))?;
     shop.write("shop/as-tls.yaml", &ingress_tls("shop", "as-tls", "as-tls.example.com", "web", 80, "pw-tls"))?;
+    let options = Options { log: Some("trace".to_owned()), ..Options::default() };
+    let up = shop.up(&options)?;
     for (name, text) in passwords() {
         shop.write(&name, &text)?;
     }
-    let options = Options { log: Some("trace".to_owned()), ..Options::default() };
-    let up = shop.up(&options)?;
+    up.wait()?;
     let mut served = Connection::open_tls(up.file().https, HOST, &first.certificate).await?;
     assert_eq!(served.get(HOST, "/").await?.echo("service"), "shop/web");
 
@@ -115,6 +116,11 @@ async fn keys_and_passwords_never_leak() -> Result<()> {
     // Exercise the restart paths, which handle the keys again.
     for (program, argument) in [("scalws-controller", ""), ("scalws-agent", "proxy-0"), ("scalwsd", "/r0")] {
         up.restart(program, argument)?;
+        if program == "scalws-controller" {
+            // Some files of `passwords` are not valid YAML.
+            assert_eq!(up.wait_output("60s")?.status.code(), Some(3));
+            assert!(scalwsctl(["confirm", "--state", &shop.state().display().to_string()])?.status.success());
+        }
         up.wait()?;
     }
     assert_eq!(get(up.file().http, "assets.example.com", "/").await?.echo("service"), "shop/assets");

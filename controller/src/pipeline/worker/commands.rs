@@ -46,6 +46,7 @@ impl Worker {
                 drop(reply.send(catch_unwind(look_up).ok().flatten()));
             }
             Command::Confirm(reply) => {
+                self.broken_files.confirm();
                 let mut passed = self.guard.confirm();
                 passed.extend(self.safeguards.confirm());
                 let seen = Seen::at(Instant::now());
@@ -93,6 +94,6 @@ impl Worker {
                 })
             })
             .collect();
-        json!({ "objects": objects, "ignored": self.source.ignored(), "paused": self.guard.paused() })
+        json!({ "objects": objects, "ignored": self.source.ignored(), "paused": self.paused() })
     }
 }

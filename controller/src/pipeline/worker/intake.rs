@@ -29,11 +29,19 @@ impl Worker {
         let now_ms = self.clock.now_ms();
         let mut intake = Intake { immediate: Vec::new(), seen: Seen::at(started), stored: Vec::new() };
 
-        for Batch { part, observed, listed, findings, stored, is_crd_deleted, managers, seen } in batches {
+        for Batch { part, mut observed, mut listed, findings, stored, is_crd_deleted, managers, seen } in batches {
             intake.stored.extend(stored);
             // The history of changes does not include the initial sync.
             if self.has_published {
                 self.pending.field_managers.extend(managers);
+            }
+
+            if !self.has_published {
+                self.broken_files.update(&findings);
+            }
+            // Until it gets a list, the guard buffers what it observes.
+            if let Some(delayed) = listed.take_if(|_| self.broken_files.delay_list()) {
+                observed.extend(delayed.changes);
             }
 
             let observed = self.guard.observed(part, observed);

@@ -14,7 +14,8 @@ impl Worker {
     ///
     /// Returns the objects whose data the source has read again as a result.
     pub(super) fn publish_once(&mut self, mut changes: Vec<Change>, seen: Seen) -> Option<Batch> {
-        self.publisher.report.update(|report| report.set_paused(self.guard.suspicion()));
+        let paused = self.broken_files.paused().or_else(|| self.guard.suspicion());
+        self.publisher.report.update(|report| report.set_paused(paused));
         if !self.guard.is_open() {
             return None;
         }
