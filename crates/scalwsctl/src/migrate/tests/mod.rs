@@ -357,11 +357,11 @@ fn a_value_is_converted_as_ingress_nginx_reads_it_and_gets_a_remark() {
         ("custom-http-errors", "404 503", None),
         ("custom-http-errors", "404, 200,x", Some("404")),
     ] {
-        let report = with(key, Some(written));
-        assert_eq!(report.values, with(key, in_effect).values, "{key}: {written:?}");
-        assert_eq!(reported(&report, key), Some(Differs), "{key}: {written:?}");
-        let quoted = format!("{written:?}");
-        assert!(report.settings.iter().any(|remark| remark.message.contains(&quoted)), "{:#?}", report.settings);
+        let [report, expected] = [Some(written), in_effect].map(|value| with(key, value));
+        assert_eq!(report.values, expected.values, "{key}: {written:?}");
+        assert_eq!(report.exit_code(false), expected.exit_code(false), "{key}: {written:?}");
+        let remark = report.settings.iter().find(|remark| remark.message.contains(&format!("{written:?}")));
+        assert_eq!(remark.map(|remark| (&*remark.about, remark.result)), Some((key, Differs)), "{written:?}");
     }
     let switches = of_keys(json!({"proxy-buffering": "on", "proxy-request-buffering": "off"})).values;
     let expected = json!({"proxyBuffering": true, "proxyRequestBuffering": false});
