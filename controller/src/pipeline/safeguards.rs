@@ -14,8 +14,10 @@ use crate::rollout::{LastGood, Rollouts};
 
 /// The minimum interval between reviews of the kept classes, each of which visits all objects.
 const REVIEW_MS: u64 = 1_000;
-/// The minimum interval between changes of the stored shares, which any tenant of a full fleet can cause.
+/// The minimum interval between changes of the stored shares, which any tenant can cause.
 const SHARES_MS: u64 = 10_000;
+/// The same while objects wait for room, because a restart then depends on the latest shares.
+const FULL_SHARES_MS: u64 = 1_000;
 
 /// What a leader stores for its successors.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,9 +26,8 @@ pub struct StoredState {
     /// The last good settings of the fleets that a class references.
     pub(super) fleets: BTreeMap<String, LastGood>,
     pub(super) definitions: StoredDefinitions,
-    /// See [`translate::FleetShares::waiting`].
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) shares: BTreeMap<String, Shares>,
+    #[serde(flatten)]
+    pub(super) shares: Arc<Shares>,
 }
 
 /// What a replica would store, and whether it expects the leader to store something else.
@@ -49,9 +50,12 @@ pub struct Safeguards {
     is_dirty: bool,
     needs_review: bool,
     next_review_ms: u64,
-    shares: BTreeMap<String, Shares>,
-    has_new_shares: bool,
+    /// The shares to store. `None` before the first translation.
+    shares: Option<Arc<Shares>>,
+    /// When to replace them, if the engine has newer ones.
+    shares_due_ms: Option<u64>,
     next_shares_ms: u64,
+    next_full_shares_ms: u64,
 }
 
 impl Safeguards {
@@ -68,9 +72,10 @@ impl Safeguards {
             is_dirty: true,
             needs_review: false,
             next_review_ms: 0,
-            shares: BTreeMap::new(),
-            has_new_shares: false,
+            shares: None,
+            shares_due_ms: None,
             next_shares_ms: 0,
+            next_full_shares_ms: 0,
         }
     }
 
@@ -111,8 +116,7 @@ impl Safeguards {
     /// Returns when to publish even without changes.
     pub fn next_step_ms(&self) -> Option<u64> {
         let review = self.needs_review.then_some(self.next_review_ms);
-        let shares = self.has_new_shares.then_some(self.next_shares_ms);
-        [self.rollouts.next_step_ms(), review, shares].into_iter().flatten().min()
+        [self.rollouts.next_step_ms(), review, self.shares_due_ms].into_iter().flatten().min()
     }
 
     /// Turns the next changes into those to translate. [`Safeguards::published`] must follow, even if there are none.
@@ -127,9 +131,12 @@ impl Safeguards {
             self.is_dirty = true;
             changes.extend(self.definitions.review(engine));
         }
-        if self.has_new_shares && now_ms >= self.next_shares_ms {
-            self.shares.clone_from(&engine.cluster().fleet_shares.waiting);
+        if self.shares_due_ms.is_some_and(|due_ms| now_ms >= due_ms) {
+            let shares = self.shares.insert(Arc::clone(engine.cluster().fleet_shares.latest()));
             self.next_shares_ms = now_ms + SHARES_MS;
+            if shares.has_waiting_objects() {
+                self.next_full_shares_ms = now_ms + FULL_SHARES_MS;
+            }
             self.is_dirty = true;
         }
 
@@ -144,7 +151,12 @@ impl Safeguards {
 
     /// Ends trials, and updates the report and the state to store.
     pub fn published(&mut self, engine: &Engine) {
-        self.has_new_shares = self.shares != engine.cluster().fleet_shares.waiting;
+        let latest = engine.cluster().fleet_shares.latest();
+        let shares = Arc::clone(self.shares.get_or_insert_with(|| Arc::clone(latest)));
+        let is_full = latest.has_waiting_objects() || shares.has_waiting_objects();
+        let due_ms = if is_full { self.next_full_shares_ms } else { self.next_shares_ms };
+        self.shares_due_ms = (!Arc::ptr_eq(&shares, latest)).then_some(due_ms);
+
         let has_rollouts = self.rollouts.published(&self.status);
         let was_dirty = std::mem::take(&mut self.is_dirty);
         if !was_dirty && !has_rollouts {
@@ -159,11 +171,7 @@ impl Safeguards {
         let declared = Arc::clone(&self.status.fleets.declared().borrow());
         let fleets = self.rollouts.last_good().filter(|(name, _)| declared.get(name).is_some_and(|it| it.consented));
         let fleets = fleets.map(|(name, good)| (name.to_string(), good.clone())).collect();
-        let state = Some(Arc::new(StoredState {
-            fleets,
-            definitions: self.definitions.to_stored(engine),
-            shares: self.shares.clone(),
-        }));
+        let state = Some(Arc::new(StoredState { fleets, definitions: self.definitions.to_stored(engine), shares }));
         let new = SharedState { state, awaits_leader };
         self.shared.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
     }

@@ -18,6 +18,8 @@ use super::safeguards::StoredState;
 const KEY: &str = "state";
 /// The room for the settings of all fleets. The owner table shares the ConfigMap.
 const SETTINGS_BYTES_MAX: usize = 512 * 1024;
+/// The room for the shares of the namespaces.
+const SHARES_BYTES_MAX: usize = 128 * 1024;
 /// The interval at which a follower reads the state while a rollout or a deletion is undecided.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -54,6 +56,7 @@ fn encode(state: &StoredState) -> Vec<u8> {
     let mut sizes: Vec<_> = state.fleets.iter().map(|(fleet, good)| (size(good), fleet)).collect();
     sizes.sort_unstable();
     let mut stored = state.clone();
+    Arc::make_mut(&mut stored.shares).truncate(SHARES_BYTES_MAX);
     let mut total = 0;
     for (bytes, fleet) in sizes {
         total += bytes;
@@ -180,6 +183,16 @@ mod tests {
             state.fleets.insert(fleet.to_owned(), serde_json::from_value(json!({"settings": settings})).unwrap());
         }
         assert_eq!(Vec::from_iter(decode(&encode(&state)).unwrap().fleets.into_keys()), ["a", "b", "small"]);
+    }
+
+    #[test]
+    fn the_state_of_the_previous_release_differs_from_an_empty_one_and_keeps_its_shares() {
+        let previous = decode(br#"{"fleets":{},"shares":{"scalws/edge":{"blog":7}}}"#).unwrap();
+        assert!(previous.shares.has_waiting_objects());
+        assert_eq!(decode(&encode(&previous)).unwrap(), previous);
+
+        assert_ne!(decode(br#"{"fleets":{}}"#).unwrap(), StoredState::default());
+        assert_eq!(decode(&encode(&StoredState::default())).unwrap(), StoredState::default());
     }
 
     #[test]

@@ -67,7 +67,7 @@ pub(crate) fn usage(ingress: &Ingress, parsed: &Parsed) -> Usage {
     let bytes = bytes.max(parsed.regex_work as u64);
 
     let hosts = host_uses(parsed).map(|(_, host)| host).collect();
-    Usage { bytes, refused_bytes, hosts, ..Usage::default() }.with_references(&parsed.key.namespace, references(parsed))
+    Usage { bytes, refused_bytes, hosts, ..Usage::default() }.with_references(references(parsed))
 }
 
 fn annotation_regexes(Annotations { access, routing, .. }: &Annotations) -> u64 {

@@ -14,6 +14,14 @@ pub(crate) trait GrantView: ReferenceView {
     fn grants(&self, from: &str, to: &str) -> Vec<&GatewayObject>;
 }
 
+/// Returns whether `spec.to` of a grant covers an object of the core group in its namespace.
+pub(crate) fn has_target(grant: &GatewayObject, kind: ObjectKind, to: &NamespacedName) -> bool {
+    let is_target = |one: &GrantTo| {
+        one.group.is_empty() && one.kind == kind && one.name.as_deref().is_none_or(|name| *name == *to.name)
+    };
+    matches!(&grant.spec, GatewayObjectSpec::ReferenceGrant(spec) if spec.to.iter().any(is_target))
+}
+
 /// The source of a reference, as `spec.from` of a grant names it.
 #[derive(Clone, Copy)]
 pub(crate) struct Referrer<'a> {
@@ -57,14 +65,9 @@ impl<'a> Referrer<'a> {
     ) -> Result<(), String> {
         let Referrer { group, kind: own_kind, namespace } = self;
         let is_source = |one: &GrantFrom| one.group == group && one.kind == own_kind && one.namespace == namespace;
-        let is_target = |one: &GrantTo| {
-            one.group.is_empty() && one.kind == kind && one.name.as_deref().is_none_or(|name| *name == *to.name)
-        };
         let grants = grants.into_iter().filter(|grant| {
-            matches!(
-                &grant.spec,
-                GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source) && spec.to.iter().any(is_target)
-            )
+            matches!(&grant.spec, GatewayObjectSpec::ReferenceGrant(spec) if spec.from.iter().any(is_source))
+                && has_target(grant, kind, to)
         });
 
         // An unknown field may restrict a grant, so only a grant without any allows the reference.

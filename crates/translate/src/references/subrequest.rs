@@ -42,7 +42,7 @@ impl ServiceHost {
 }
 
 /// Returns whether the fleet lets every namespace send subrequests to a Service.
-fn is_listed(service: &NamespacedName, tenancy: &Tenancy) -> bool {
+pub(crate) fn is_listed(service: &NamespacedName, tenancy: &Tenancy) -> bool {
     let entries = &tenancy.subrequest_targets;
     entries.contains(&service.to_string()) || entries.contains(&format!("{}/*", service.namespace))
 }

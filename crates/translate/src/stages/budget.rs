@@ -11,25 +11,76 @@ use crate::gateway::parent::Parent;
 use crate::gateway::route::Route;
 use crate::ingress::admission;
 use crate::ingress::parse::Parsed;
-use crate::objects::{Budget, NamespacedName, ObjectId};
+use crate::objects::{Budget, NamespacedName, ObjectId, ObjectKind, Tenancy};
+use crate::references::{grant, subrequest};
+use crate::route_policy;
 use crate::tenancy::cost::{self, Usage};
-use crate::tenancy::fleet_budget::{BudgetContext, Division};
+use crate::tenancy::fleet_budget::{BudgetContext, Division, Settlement};
 use crate::tenancy::namespace_budget::Age;
 use crate::tenancy::refusal::Refusal;
 
-/// Returns the cost of the data behind a reference.
+/// Returns the objects that a reference stands for.
+fn objects_behind(cluster: &ClusterState, id: &ObjectId) -> BTreeSet<ObjectId> {
+    if id.kind() != cost::POLICY_DATA {
+        return BTreeSet::from([id.clone()]);
+    }
+
+    let namespace = &id.key().namespace;
+    let of_tls_policies = cluster.policies(namespace).flat_map(|policy| gateway_reads::policy(cluster, policy));
+    let reads = if *id == cost::parent_policy_data(namespace) {
+        reads_of_parent_policies(cluster, namespace)
+    } else if *id == cost::tls_policy_data(namespace) {
+        of_tls_policies.collect()
+    } else {
+        of_tls_policies.chain(gateway_reads::route_policies(cluster, namespace)).collect()
+    };
+    reads.into_iter().filter_map(Key::into_referenced_object).collect()
+}
+
+fn reads_of_parent_policies(cluster: &ClusterState, namespace: &str) -> Vec<Key> {
+    let mut reads = Vec::new();
+    for (_, policy) in cluster.route_policies(namespace).into_iter().filter_map(|object| route_policy::decoded(object))
+    {
+        let mut targets = policy.spec.target_refs.iter().filter_map(|target| target.id(namespace));
+        if targets.any(|target| target.kind().is_parent()) {
+            reads.extend(gateway_reads::route_policy(namespace, &policy.spec));
+        }
+    }
+    reads
+}
+
+/// Returns whether an object behind a reference of namespace `from` counts as that namespace's own data.
+fn is_own_data(from: &str, reference: &ObjectId, object: &ObjectId) -> bool {
+    *object.key().namespace == *from && *reference != cost::parent_policy_data(from)
+}
+
+/// Returns the cost of the data behind a reference, without shared data.
 fn data_cost(cluster: &ClusterState, id: &ObjectId) -> u64 {
     if id.kind() != cost::POLICY_DATA {
         return cost::data(cluster, id);
     }
+    let objects = objects_behind(cluster, id).into_iter().filter(|to| is_own_data(&id.key().namespace, id, to));
+    objects.map(|to| cost::data(cluster, &to)).sum()
+}
 
-    // This reference stands for all that the policies of a namespace read in it. Each object counts once.
-    let namespace = &id.key().namespace;
-    let tls_policies = cluster.policies(namespace).flat_map(|policy| gateway_reads::policy(cluster, policy));
-    let reads = tls_policies.chain(gateway_reads::route_policies(cluster, namespace));
-    let references = reads.filter_map(Key::into_referenced_object);
-    let references: BTreeSet<_> = references.filter(|to| to.key().namespace == namespace).collect();
-    references.iter().map(|to| cost::data(cluster, to)).sum()
+/// Returns the shared data behind a reference of namespace `from`. Data that the namespace may not use is left out, or
+/// any tenant could fill the budget of its owner.
+fn shared_data(cluster: &ClusterState, fleets: &[&Tenancy], from: &str, id: &ObjectId) -> Vec<ObjectId> {
+    let mut data = Vec::new();
+    for to in objects_behind(cluster, id).into_iter().filter(|to| !is_own_data(from, id, to)) {
+        let is_service = to.kind() == ObjectKind::Service;
+        let is_listed = is_service && fleets.iter().any(|tenancy| subrequest::is_listed(to.key(), tenancy));
+        let grants = cluster.grants(from, &to.key().namespace);
+        let is_granted = grants.into_iter().any(|one| grant::has_target(one, to.kind(), to.key()));
+        if *to.key().namespace != *from && !is_listed && !is_granted {
+            continue;
+        }
+        if is_service {
+            data.push(cost::tls_policy_data(&to.key().namespace));
+        }
+        data.push(to);
+    }
+    data
 }
 
 impl Stages {
@@ -61,28 +112,29 @@ impl Stages {
         budgets.max_by_key(|budget| (budget.fleet_bytes, budget.namespace_bytes))
     }
 
-    /// Runs [`Unit::Budget`](super::Unit::Budget). Returns the objects that were requested or whose result changed, and
-    /// the number of checks.
+    /// Runs [`Unit::Budget`](super::Unit::Budget).
     ///
-    /// The settings are its only declared read. A change of data reaches it through [`Stages::scopes_of_namespaces`].
-    pub(crate) fn admit(
-        &mut self,
-        cluster: &ClusterState,
-        scope: &BudgetScope,
-        division: Division,
-    ) -> (BTreeSet<Age>, usize) {
+    /// The settings are its only declared read. A change of data or of a ReferenceGrant reaches it through
+    /// [`Stages::scopes_of_namespaces`].
+    pub(crate) fn admit(&mut self, cluster: &ClusterState, scope: &BudgetScope, division: Division<'_>) -> Settlement {
         // Taken out of the table, because its settings are borrowed from `self` while it changes.
-        let Some(mut fleet_budget) = self.budgets.remove(scope) else { return Default::default() };
+        let Some(mut fleet_budget) = self.budgets.remove(scope) else { return Settlement::default() };
 
         let default = Budget::default();
+        let rules = self.fleets_in(scope).into_iter().filter_map(|fleet| self.fleets.get(&fleet)?.rules());
+        let tenancies: Vec<&Tenancy> = rules.map(|rules| &rules.settings.tenancy).collect();
         let result = fleet_budget.settle(&BudgetContext {
             budget: self.budget_of(scope).unwrap_or(&default),
             data: &|id| data_cost(cluster, id),
+            shared_data: &|from, id| shared_data(cluster, &tenancies, from, id),
+            subrequest_targets: tenancies.iter().flat_map(|tenancy| &tenancy.subrequest_targets).cloned().collect(),
             owners: cluster.owner_table(),
-            recorded: cluster.fleet_shares.waiting.get(&scope.to_string()),
             division,
         });
 
+        for (id, is_used) in &result.shared_data {
+            self.scopes_of_namespaces.count(&id.key().namespace, scope, *is_used);
+        }
         if !fleet_budget.is_empty() {
             self.budgets.insert(scope.clone(), fleet_budget);
         }

@@ -6,7 +6,7 @@ use crate::gateway::backend_tls::{self, CaSource};
 use crate::gateway::class::{self, Target};
 use crate::gateway::parent::{self, Parent};
 use crate::gateway::{infrastructure, route};
-use crate::objects::{GatewayObjectSpec, NamespacedName, ObjectId};
+use crate::objects::{GatewayObjectSpec, NamespacedName, ObjectId, RoutePolicySpec};
 use crate::route_policy::{self, references};
 
 /// Returns the keys of a GatewayClass and its fleet or template.
@@ -116,7 +116,7 @@ pub(super) fn policy(cluster: &ClusterState, id: &ObjectId) -> Vec<Key> {
 
 pub(super) fn policy_status(cluster: &ClusterState, id: &ObjectId) -> Vec<Key> {
     if let Some((_, policy)) = cluster.object(id).and_then(|object| route_policy::decoded(object)) {
-        return references::servers(&policy.spec).filter_map(|server| Key::shared_host(&server)).collect();
+        return references::servers(&policy.spec).flat_map(|server| Key::login_hosts(&server)).collect();
     }
     let targets = cluster.gateway_object(id).map(backend_tls::targets).unwrap_or_default();
     let services = targets.into_iter().flat_map(|to| [Key::Backend(to.service.clone()), Key::TlsPolicies(to.service)]);
@@ -124,18 +124,18 @@ pub(super) fn policy_status(cluster: &ClusterState, id: &ObjectId) -> Vec<Key> {
 }
 
 pub(super) fn route_policies(cluster: &ClusterState, namespace: &str) -> Vec<Key> {
-    let mut keys = Vec::new();
-    for (_, policy) in cluster.route_policies(namespace).into_iter().filter_map(|object| route_policy::decoded(object))
-    {
-        let targets = policy.spec.target_refs.iter().filter_map(|target| target.id(namespace));
-        keys.extend(targets.map(Key::Object));
-        keys.extend(references::secrets(namespace, &policy.spec).map(Key::Files));
-        keys.extend(references::config_maps(namespace, &policy.spec).map(Key::ConfigMap));
-        keys.extend(references::servers(&policy.spec).flat_map(|server| Key::of_server(namespace, &server)));
-        for service in references::services(namespace, &policy.spec) {
-            keys.extend(Key::grants_for(namespace, &service));
-            keys.extend([Key::Backend(service.clone()), Key::TlsPolicies(service)]);
-        }
+    let policies = cluster.route_policies(namespace).into_iter().filter_map(|object| route_policy::decoded(object));
+    policies.flat_map(|(_, policy)| route_policy(namespace, &policy.spec)).collect()
+}
+
+pub(super) fn route_policy(namespace: &str, spec: &RoutePolicySpec) -> Vec<Key> {
+    let mut keys: Vec<_> = spec.target_refs.iter().filter_map(|target| target.id(namespace)).map(Key::Object).collect();
+    keys.extend(references::secrets(namespace, spec).map(Key::Files));
+    keys.extend(references::config_maps(namespace, spec).map(Key::ConfigMap));
+    keys.extend(references::servers(spec).flat_map(|server| Key::of_server(namespace, &server)));
+    for service in references::services(namespace, spec) {
+        keys.extend(Key::grants_for(namespace, &service));
+        keys.extend([Key::Backend(service.clone()), Key::TlsPolicies(service)]);
     }
     keys
 }

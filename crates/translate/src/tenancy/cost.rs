@@ -28,7 +28,7 @@ const ENDPOINT: u64 = 192;
 /// What the RoutePolicies of a namespace cost at the limits of `route_policy`, which rejects the rest.
 const POLICIES_MAX: u64 = 24 << 20;
 
-/// The kind of [`policy_data`].
+/// The kind of [`policy_data`], [`tls_policy_data`] and [`parent_policy_data`].
 pub(crate) const POLICY_DATA: ObjectKind = ObjectKind::Namespace;
 
 /// Returns the cost of text, which is held once as written and once translated.
@@ -86,19 +86,18 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    /// Adds the cost of `references` to both costs. Data in another namespace does not count, so that its owner cannot
-    /// exhaust this namespace's budget.
-    pub(crate) fn with_references(self, namespace: &str, references: impl Iterator<Item = ObjectId>) -> Usage {
+    /// Adds the cost of `references` to both costs.
+    pub(crate) fn with_references(self, references: impl Iterator<Item = ObjectId>) -> Usage {
         let mut references: Vec<_> = references.collect();
         references.sort_unstable();
         references.dedup();
         let cost = |id: &ObjectId| match id.kind() {
             ObjectKind::Service => SERVICE,
+            POLICY_DATA => 0,
             _ if id.key().name.is_empty() => 0,
             _ => REFERENCE,
         };
         let added: u64 = references.iter().map(cost).sum();
-        references.retain(|id| *id.key().namespace == *namespace);
         Usage {
             bytes: self.bytes + added,
             refused_bytes: self.refused_bytes + added,
@@ -119,6 +118,17 @@ pub(crate) fn policy_data(namespace: &str) -> ObjectId {
     ObjectId::new(POLICY_DATA, NamespacedName::new(namespace, ""))
 }
 
+/// Returns a reference that stands for the CA bundles that the BackendTLSPolicies of a namespace refer to.
+pub(crate) fn tls_policy_data(namespace: &str) -> ObjectId {
+    ObjectId::new(POLICY_DATA, NamespacedName::new(namespace, "tls"))
+}
+
+/// Returns a reference that stands for what the RoutePolicies of the Gateways and ListenerSets of a namespace refer to.
+/// The routes of any namespace may need it, so it counts as shared data.
+pub(crate) fn parent_policy_data(namespace: &str) -> ObjectId {
+    ObjectId::new(POLICY_DATA, NamespacedName::new(namespace, "parents"))
+}
+
 /// Returns the references whose cost depends on an object that has just changed.
 pub(crate) fn affected_by(cluster: &ClusterState, object: &Object) -> impl Iterator<Item = ObjectId> + use<> {
     let namespace = &object.key().namespace;
@@ -128,11 +138,14 @@ pub(crate) fn affected_by(cluster: &ClusterState, object: &Object) -> impl Itera
         _ => policy(object).map(|_| object.id()),
     };
     let may_be_policy_data = own.is_some() && cluster.policies(namespace).next().is_some();
-    let of_policies = (may_be_policy_data || object.kind().is_policy()).then(|| policy_data(namespace));
+    let mut of_policies = Vec::new();
+    if may_be_policy_data || object.kind().is_policy() {
+        of_policies.extend([policy_data(namespace), tls_policy_data(namespace), parent_policy_data(namespace)]);
+    }
     own.into_iter().chain(of_policies).chain(policy(object).map(|_| attached_policies(namespace)))
 }
 
-/// Returns the cost of the data behind a reference other than [`policy_data`]; 0 if the object does not exist.
+/// Returns the cost of the data behind a reference that is not [`POLICY_DATA`]; 0 if the object does not exist.
 pub(crate) fn data(cluster: &ClusterState, id: &ObjectId) -> u64 {
     if id.kind() == ObjectKind::RoutePolicy && id.key().name.is_empty() {
         let policies = cluster.route_policies(&id.key().namespace).into_iter().filter_map(|object| policy(object));

@@ -4,14 +4,17 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cost::Usage;
+use super::limits::{Excess, Limits, Reference, Totals, Wait, data_limit};
 use super::refusal::{Allowance, Limit, Refusal};
-use crate::collections::Table;
+use crate::fleet_shares::Share;
 use crate::objects::{ObjectId, ObjectKind};
 use crate::owner_table::{OwnerTable, RowId};
 
 /// The number of refused objects that are told the exact excess. It changes with every older object, and each change
 /// rebuilds the output of those that report it.
 const EXCESSES_MAX: usize = 16;
+
+const SHARED_DATA_RANK: u8 = 3;
 
 /// Sorts objects oldest first. Among those of the same age, Gateways and ListenerSets come first, then Ingresses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,102 +33,72 @@ impl Age {
         };
         Age { created, rank, id }
     }
-}
 
-/// The limits of a namespace, in bytes.
-#[derive(Clone, Copy)]
-pub(crate) struct Limits {
-    /// Its own budget for objects.
-    pub(crate) budget: u64,
-    /// What the fleet has room for of its objects.
-    pub(crate) share: u64,
-    /// The budget of the fleet, for messages.
-    pub(crate) fleet: u64,
-}
-
-/// Returns the limit for data. It is separate, so that a namespace that is full of objects can still scale up.
-fn data_limit(budget: u64) -> u64 {
-    budget / 2
-}
-
-/// Data that objects refer to.
-#[derive(Clone, Debug, Default)]
-struct Reference {
-    bytes: u64,
-    users: u32,
-    /// The users that are in [`Totals::objects`].
-    served_users: u32,
-}
-
-/// The cost of a set of served objects.
-#[derive(Clone, Debug, Default)]
-struct Totals {
-    objects: u64,
-    data: u64,
-    /// The references of all objects, served or not.
-    references: Table<ObjectId, Reference>,
-}
-
-impl Totals {
-    fn add(&mut self, usage: &Usage) {
-        self.objects += usage.bytes;
-        for id in &usage.references {
-            let Some(reference) = self.references.get_mut(id) else { continue };
-            reference.served_users += 1;
-            if reference.served_users == 1 {
-                self.data += reference.bytes;
-            }
-        }
+    /// Shared data is sorted by its kind and name.
+    pub(super) fn of_shared_data(id: ObjectId) -> Age {
+        Age { created: 0, rank: SHARED_DATA_RANK, id }
     }
 
-    fn subtract(&mut self, usage: &Usage) {
-        self.objects -= usage.bytes;
-        for id in &usage.references {
-            let Some(reference) = self.references.get_mut(id) else { continue };
-            reference.served_users -= 1;
-            if reference.served_users == 0 {
-                self.data -= reference.bytes;
-            }
-        }
+    pub(super) fn is_shared_data(&self) -> bool {
+        self.rank == SHARED_DATA_RANK
     }
 
-    /// Returns the first limit that is exceeded, and by how much.
-    fn excess(&self, Limits { budget, share, fleet }: Limits) -> Option<(Limit, u64)> {
-        let excesses = [
-            (Limit::Objects(budget), self.objects.saturating_sub(budget)),
-            (Limit::Data(data_limit(budget)), self.data.saturating_sub(data_limit(budget))),
-            (Limit::Fleet(fleet), self.objects.saturating_sub(share)),
-        ];
-        excesses.into_iter().find(|(_, excess)| *excess > 0)
+    /// Returns the name of the object in a [`Share`].
+    fn stored_name(&self) -> String {
+        format!("{}/{}", self.id.kind(), self.id.key().name)
     }
 }
 
-/// Admits the objects of one namespace oldest first, skipping those that do not fit.
+/// Serves the objects of one namespace that the fleet has admitted, oldest first, skipping those that do not fit.
 ///
-/// Totals only grow with more objects, so if the oldest ones fit together, each of them is admitted. Only the objects
+/// Totals only grow with more objects, so if the oldest ones fit together, each of them is served. Only the objects
 /// from the first refused one on must be checked in order, and a namespace within its budget has none.
+///
+/// An object that waits for the fleet comes after all of them, whatever its age. Otherwise another namespace could make
+/// it displace a served object, by freeing room.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NamespaceBudget {
-    /// The oldest objects, whose usage is in `totals`.
+    /// The oldest admitted objects, whose usage is in `totals`.
     oldest: BTreeMap<Age, Usage>,
     totals: Totals,
-    /// All newer objects, with their last result.
-    newer: BTreeMap<Age, (Usage, Option<Refusal>)>,
+    /// All newer admitted objects.
+    newer: BTreeMap<Age, Usage>,
+    waiting: BTreeMap<Age, (Usage, Wait)>,
+    refusals: BTreeMap<Age, Refusal>,
     /// The cost of all objects, served or not.
     all_objects: u64,
     /// The cost of all their data.
     all_data: u64,
-    /// The cost of the objects that the last [`NamespaceBudget::decide`] admitted.
-    ///
-    /// It does not fall while objects wait for the fleet, so that reverting an edit restores those that it displaced.
-    pub(crate) room_for_objects: u64,
-    /// The same with their data.
-    pub(crate) room: u64,
+    served_objects: u64,
+    served_data: u64,
+    /// The room that is kept for data, so that endpoints can disappear and return. It falls only with `has_shrunk`.
+    data_peak: u64,
+    /// Whether an admitted object was removed or made smaller since the last [`NamespaceBudget::decide`].
+    has_shrunk: bool,
+    pub(super) share: u64,
 }
 
 impl NamespaceBudget {
-    /// Adds an object that is not present. `data` gives the cost behind a reference.
-    pub(crate) fn insert(&mut self, age: Age, mut usage: Usage, data: &dyn Fn(&ObjectId) -> u64) {
+    /// Adds, replaces or removes an object, and returns its old usage. `data` gives the cost behind a reference.
+    pub(super) fn replace(&mut self, age: Age, new: Option<Usage>, data: &dyn Fn(&ObjectId) -> u64) -> Option<Usage> {
+        // Shared data has no age that could give it precedence over what is served.
+        let first_wait = if age.is_shared_data() { Wait::New } else { Wait::Unchecked };
+        let (old, wait) = self.take(&age).unzip();
+        let wait = wait.unwrap_or(Some(first_wait));
+        self.refusals.remove(&age);
+
+        if let Some(old) = &old {
+            self.has_shrunk |= wait.is_none() && new.as_ref().is_none_or(|new| new.bytes < old.bytes);
+            self.remove_demand(old);
+        }
+        if let Some(mut new) = new {
+            self.add_demand(&mut new, data);
+            self.put(age, new, wait);
+        }
+        old
+    }
+
+    fn add_demand(&mut self, usage: &mut Usage, data: &dyn Fn(&ObjectId) -> u64) {
         self.all_objects += usage.bytes;
         for id in &mut usage.references {
             match self.totals.references.key(id) {
@@ -139,23 +112,9 @@ impl NamespaceBudget {
             }
             self.totals.references.or_default(id).users += 1;
         }
-        if self.oldest.last_key_value().is_some_and(|(last, _)| age < *last) {
-            self.totals.add(&usage);
-            self.oldest.insert(age, usage);
-        } else {
-            self.newer.insert(age, (usage, None));
-        }
     }
 
-    /// Removes an object, and returns its cost if it was served.
-    pub(crate) fn remove(&mut self, age: &Age) -> Option<u64> {
-        let (usage, refusal) = match self.oldest.remove(age) {
-            Some(usage) => {
-                self.totals.subtract(&usage);
-                (usage, None)
-            }
-            None => self.newer.remove(age)?,
-        };
+    fn remove_demand(&mut self, usage: &Usage) {
         self.all_objects -= usage.bytes;
         for id in &usage.references {
             let Some(reference) = self.totals.references.get_mut(id) else { continue };
@@ -165,11 +124,70 @@ impl NamespaceBudget {
                 self.totals.references.remove(id);
             }
         }
-        refusal.is_none().then_some(usage.bytes)
+    }
+
+    /// Adds an object to the waiting ones, or to the admitted ones if there is no `wait`.
+    fn put(&mut self, age: Age, usage: Usage, wait: Option<Wait>) {
+        if let Some(wait) = wait {
+            self.waiting.insert(age, (usage, wait));
+        } else if self.oldest.last_key_value().is_some_and(|(last, _)| age < *last) {
+            self.totals.add(&usage);
+            self.oldest.insert(age, usage);
+        } else {
+            self.newer.insert(age, usage);
+        }
+    }
+
+    /// Undoes [`NamespaceBudget::put`].
+    fn take(&mut self, age: &Age) -> Option<(Usage, Option<Wait>)> {
+        if let Some(usage) = self.oldest.remove(age) {
+            self.totals.subtract(&usage);
+            return Some((usage, None));
+        }
+        if let Some(usage) = self.newer.remove(age) {
+            return Some((usage, None));
+        }
+        self.waiting.remove(age).map(|(usage, wait)| (usage, Some(wait)))
+    }
+
+    fn set_wait(&mut self, age: Age, wait: Option<Wait>) {
+        if let Some((usage, _)) = self.take(&age) {
+            self.put(age, usage, wait);
+        }
+    }
+
+    /// Returns what a controller needs to make the same decisions.
+    pub(crate) fn to_share(&self) -> Share {
+        let mut share = Share { bytes: self.share, data: self.data_peak, ..Share::default() };
+        for (age, (_, wait)) in &self.waiting {
+            let names = if *wait == Wait::Displaced { &mut share.displaced } else { &mut share.new };
+            names.push(age.stored_name());
+        }
+        share
+    }
+
+    /// Takes over a share, and admits all objects that it does not list.
+    pub(super) fn restore(&mut self, share: &Share) {
+        self.share = share.bytes;
+        self.data_peak = share.data;
+        for (age, (usage, _)) in std::mem::take(&mut self.waiting) {
+            self.put(age, usage, None);
+        }
+
+        for (names, wait) in [(&share.displaced, Wait::Displaced), (&share.new, Wait::New)] {
+            if names.is_empty() {
+                continue;
+            }
+            let names = BTreeSet::from_iter(names);
+            let listed = self.oldest.keys().chain(self.newer.keys()).filter(|age| names.contains(&age.stored_name()));
+            for age in Vec::from_iter(listed.cloned()) {
+                self.set_wait(age, Some(wait));
+            }
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.oldest.is_empty() && self.newer.is_empty()
+        self.oldest.is_empty() && self.newer.is_empty() && self.waiting.is_empty()
     }
 
     pub(crate) fn refers_to(&self, id: &ObjectId) -> bool {
@@ -197,77 +215,172 @@ impl NamespaceBudget {
         (100 * self.all_objects / budget.max(1)).max(100 * self.all_data / data_limit(budget).max(1))
     }
 
-    /// Returns the result of the last [`NamespaceBudget::decide`] for an object.
-    pub(crate) fn refusal(&self, age: &Age) -> Option<&Refusal> {
-        self.newer.get(age)?.1.as_ref()
+    /// Returns the cost of the served objects and their data.
+    pub(super) fn served(&self) -> u64 {
+        self.served_objects + self.served_data
     }
 
-    /// Returns whether an object is refused only for lack of room in the fleet.
-    pub(crate) fn waits_for_fleet(&self) -> bool {
-        self.newer.values().any(|(_, result)| matches!(result, Some(Refusal { limit: Limit::Fleet(_), .. })))
+    pub(crate) fn served_objects(&self) -> u64 {
+        self.served_objects
+    }
+
+    pub(super) fn data_peak(&self) -> u64 {
+        self.data_peak
+    }
+
+    /// Returns the result of the last [`NamespaceBudget::decide`] for an object.
+    pub(crate) fn refusal(&self, age: &Age) -> Option<&Refusal> {
+        self.refusals.get(age)
+    }
+
+    /// Returns the usage of an object that does not wait.
+    pub(super) fn admitted(&self, age: &Age) -> Option<&Usage> {
+        self.oldest.get(age).or_else(|| self.newer.get(age))
+    }
+
+    /// Returns the admitted objects that have any of the references.
+    pub(super) fn users_of(&self, ids: &BTreeSet<ObjectId>) -> impl Iterator<Item = &Age> {
+        let objects = self.oldest.iter().chain(&self.newer);
+        objects.filter(move |(_, usage)| usage.references.iter().any(|id| ids.contains(id))).map(|(age, _)| age)
+    }
+
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub(super) fn has_displaced(&self) -> bool {
+        self.waiting.values().any(|(_, wait)| *wait == Wait::Displaced)
     }
 
     /// Adds the objects whose result changes to `changed`. Returns the number of objects that were checked.
-    pub(crate) fn decide(&mut self, limits: Limits, owners: &OwnerTable, changed: &mut BTreeSet<Age>) -> usize {
-        while self.totals.excess(limits).is_some()
+    pub(super) fn decide(&mut self, limits: Limits, owners: &OwnerTable, changed: &mut BTreeSet<Age>) -> usize {
+        if std::mem::take(&mut self.has_shrunk) {
+            self.data_peak = 0;
+        }
+
+        let mut excesses = self.check_admitted(limits);
+        let (admitted, unused) = self.check_waiting(limits);
+        if !admitted.is_empty() {
+            self.count_only_oldest(&excesses);
+            for age in admitted {
+                self.set_wait(age, None);
+            }
+            excesses = self.check_admitted(limits);
+        }
+        let checked = self.newer.len() + self.waiting.len();
+
+        self.served_objects = self.totals.objects;
+        self.served_data = self.totals.data;
+        self.data_peak = (self.totals.data + unused).min(data_limit(limits.budget));
+
+        let refusals = self.refusals(&excesses, limits, owners);
+        changed.extend(self.refusals.keys().filter(|age| !refusals.contains_key(age)).cloned());
+        changed.extend(refusals.keys().filter(|age| self.refusals.get(age) != refusals.get(age)).cloned());
+        self.refusals = refusals;
+
+        self.count_only_oldest(&excesses);
+        checked
+    }
+
+    /// Makes `totals` the cost of all served objects. Those that the fleet has no room for begin to wait. Returns those
+    /// that exceed the namespace's budget.
+    fn check_admitted(&mut self, limits: Limits) -> BTreeMap<Age, Excess> {
+        while self.totals.excess(limits, limits.room.served).is_some()
             && let Some((age, usage)) = self.oldest.pop_last()
         {
             self.totals.subtract(&usage);
-            self.newer.insert(age, (usage, None));
+            self.newer.insert(age, usage);
         }
 
         let mut excesses = Vec::new();
-        for (usage, _) in self.newer.values() {
-            self.totals.add(usage);
-            let excess = self.totals.excess(limits);
-            if excess.is_some() {
-                self.totals.subtract(usage);
-            }
-            excesses.push(excess);
-        }
-
-        let refusals = self.refusals(&excesses, limits.budget, owners);
-        for ((age, (_, result)), refusal) in self.newer.iter_mut().zip(refusals) {
-            if *result != refusal {
-                *result = refusal;
-                changed.insert(age.clone());
+        let mut without_room = Vec::new();
+        for (age, usage) in &self.newer {
+            match self.totals.try_add(usage, limits, limits.room.served) {
+                Ok(()) => {}
+                Err((Limit::Fleet(_), _)) => without_room.push(age.clone()),
+                Err(excess) => excesses.push((age.clone(), excess)),
             }
         }
-
-        let kept = if self.waits_for_fleet() { self.room_for_objects } else { 0 };
-        self.room_for_objects = self.totals.objects.max(kept);
-        self.room = self.room_for_objects + self.totals.data;
-
-        // `totals` must again hold only the objects before the first refused one.
-        while let Some(first) = self.newer.first_entry().filter(|first| first.get().1.is_none()) {
-            let (age, (usage, _)) = first.remove_entry();
-            self.oldest.insert(age, usage);
+        for age in without_room {
+            self.set_wait(age, Some(limits.room.otherwise));
         }
-        for (usage, _) in self.newer.values().filter(|(_, result)| result.is_none()) {
-            self.totals.subtract(usage);
-        }
-        excesses.len()
+        excesses.into_iter().collect()
     }
 
-    /// Returns the result for each object in `newer`, given the limit that it exceeds.
-    fn refusals(&self, excesses: &[Option<(Limit, u64)>], budget: u64, owners: &OwnerTable) -> Vec<Option<Refusal>> {
-        let newer = || self.newer.values().map(|(usage, _)| usage).zip(excesses);
+    /// Returns the waiting objects that the fleet admits beside the served ones, and the unused room for data.
+    fn check_waiting(&mut self, limits: Limits) -> (Vec<Age>, u64) {
+        let mut admitted = Vec::new();
+        let mut room_for_new = limits.room.new;
+        for (age, (usage, _)) in self.waiting.iter().filter(|(_, (_, wait))| *wait == Wait::Displaced) {
+            match self.totals.try_add(usage, limits, limits.room.displaced) {
+                Ok(()) => admitted.push(age.clone()),
+                // No new object may take its place.
+                Err(_) => room_for_new = 0,
+            }
+        }
+
+        // Shared data that costs nothing always fits.
+        let unused = self.data_peak.saturating_sub(self.totals.data);
+        let total = room_for_new.saturating_sub(unused).max(self.totals.objects + self.totals.data);
+        let mut over_budget = Vec::new();
+        for (age, (usage, wait)) in self.waiting.iter_mut().filter(|(_, (_, wait))| *wait != Wait::Displaced) {
+            let is_unchecked = std::mem::replace(wait, Wait::New) == Wait::Unchecked;
+            match self.totals.try_add(usage, limits, total) {
+                Ok(()) => admitted.push(age.clone()),
+                // Within the namespace's budget, age decides and not the order of arrival.
+                Err((Limit::Objects(_) | Limit::Data(_), _)) if is_unchecked => over_budget.push(age.clone()),
+                Err(_) => {}
+            }
+        }
+
+        for (usage, _) in admitted.iter().filter_map(|age| self.waiting.get(age)) {
+            self.totals.subtract(usage);
+        }
+        admitted.append(&mut over_budget);
+        (admitted, unused)
+    }
+
+    /// Makes `oldest` and `totals` hold exactly the objects before the first refused one.
+    fn count_only_oldest(&mut self, excesses: &BTreeMap<Age, Excess>) {
+        while let Some(first) = self.newer.first_entry().filter(|first| !excesses.contains_key(first.key())) {
+            let (age, usage) = first.remove_entry();
+            self.oldest.insert(age, usage);
+        }
+        for (_, usage) in self.newer.iter().filter(|(age, _)| !excesses.contains_key(age)) {
+            self.totals.subtract(usage);
+        }
+    }
+
+    /// Returns the refusals of the waiting objects and of those in `excesses`.
+    fn refusals(
+        &mut self,
+        excesses: &BTreeMap<Age, Excess>,
+        limits: Limits,
+        owners: &OwnerTable,
+    ) -> BTreeMap<Age, Refusal> {
+        let over_budget = self.newer.iter().filter_map(|(age, usage)| Some((age, usage, *excesses.get(age)?)));
+        let mut refused = Vec::from_iter(over_budget);
+        for (age, (usage, _)) in &self.waiting {
+            // More room in the fleet would not help if the namespace's budget is exceeded too, so that is reported.
+            self.totals.add(usage);
+            refused.push((age, usage, self.totals.excess(limits, 0).unwrap_or((Limit::Fleet(limits.fleet), 0))));
+            self.totals.subtract(usage);
+        }
+        refused.sort_by_key(|(age, _, _)| *age);
+
         // The table lacks the hosts that are first claimed in this step.
         let served_hosts = LazyCell::new(|| {
-            let admitted = newer().filter(|(_, excess)| excess.is_none()).map(|(usage, _)| usage);
-            let hosts = self.oldest.values().chain(admitted).flat_map(|usage| &usage.hosts);
+            let newer = self.newer.iter().filter(|(age, _)| !excesses.contains_key(age));
+            let hosts = self.oldest.iter().chain(newer).flat_map(|(_, usage)| &usage.hosts);
             hosts.filter_map(|host| host.row).collect::<BTreeSet<_>>()
         });
         let is_in_use = |id: RowId| owners.get(id).is_some_and(|row| !row.is_released) || served_hosts.contains(&id);
 
-        let mut allowance = Allowance::new(budget);
-        let mut count = 0;
-        let refusals = newer().map(|(usage, excess)| {
-            let (limit, excess) = (*excess)?;
-            count += 1;
-            let is_reported = count <= EXCESSES_MAX && !matches!(limit, Limit::Fleet(_));
-            let excess = is_reported.then_some(excess.next_multiple_of(1 << 10));
-            Some(Refusal { limit, bytes: usage.bytes, excess, kept: allowance.take(usage, is_in_use) })
+        let mut allowance = Allowance::new(limits.budget);
+        let refusals = refused.into_iter().enumerate().map(|(index, (age, usage, (limit, excess)))| {
+            let is_reported = index < EXCESSES_MAX && !matches!(limit, Limit::Fleet(_));
+            let excess = is_reported.then(|| excess.next_multiple_of(1 << 10));
+            (age.clone(), Refusal { limit, bytes: usage.bytes, excess, kept: allowance.take(usage, is_in_use) })
         });
         refusals.collect()
     }
@@ -279,6 +392,7 @@ mod tests {
 
     use super::*;
     use crate::objects::NamespacedName;
+    use crate::tenancy::limits::Room;
     use crate::tenancy::refusal::Kept;
 
     /// Large enough for a few objects to exceed the allowance for refused ones.
@@ -338,17 +452,17 @@ mod tests {
                 let mut changed = BTreeSet::new();
                 for (number, usage) in changes {
                     let age = Age::new(i64::from(number % 3), id(if number < 5 { ObjectKind::HttpRoute } else { ObjectKind::Ingress }, number));
-                    namespace.remove(&age);
+                    namespace.replace(age.clone(), usage.clone(), &|id| sizes[id]);
                     objects.remove(&age);
                     results.remove(&age);
                     changed.remove(&age);
                     if let Some(usage) = usage {
-                        namespace.insert(age.clone(), usage.clone(), &|id| sizes[id]);
                         objects.insert(age.clone(), usage);
                         changed.insert(age);
                     }
                 }
-                let limits = Limits { budget: budget * UNIT, share: u64::MAX, fleet: 0 };
+                let room = Room { new: u64::MAX, ..Room::for_served_objects(u64::MAX) };
+                let limits = Limits { budget: budget * UNIT, room, fleet: 0 };
                 namespace.decide(limits, &OwnerTable::default(), &mut changed);
                 for age in changed {
                     results.insert(age.clone(), namespace.refusal(&age).map(|refusal| refusal.kept == Kept::Paths));

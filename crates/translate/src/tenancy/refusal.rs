@@ -18,6 +18,8 @@ pub(crate) enum Limit {
     Objects(u64),
     Data(u64),
     Fleet(u64),
+    /// The object fits, but shared data that it needs does not.
+    SharedData,
 }
 
 /// Why an object is not served.
@@ -29,6 +31,10 @@ pub(crate) struct Refusal {
     pub(crate) excess: Option<u64>,
     pub(crate) kept: Kept,
 }
+
+/// Such an object still counts against the budgets, so it needs no allowance to keep its paths.
+pub(super) static FOR_SHARED_DATA: Refusal =
+    Refusal { limit: Limit::SharedData, bytes: 0, excess: None, kept: Kept::Paths };
 
 impl Refusal {
     /// Describes the cause and the fix.
@@ -49,8 +55,13 @@ impl Refusal {
                 size(limit)
             ),
             Limit::Fleet(limit) => format!(
-                "this {kind} costs {cost}, and the fleet has less than that left of its {} for namespace {namespace};",
+                "this {kind} costs {cost}, and the fleet has less than that left of its {} for namespace {namespace}, \
+                 or too little for the endpoints, Secrets, ConfigMaps and policies of this {kind};",
                 size(limit)
+            ),
+            Limit::SharedData => format!(
+                "this {kind} needs endpoints, Secrets or ConfigMaps of another namespace or of a Gateway's policy, and \
+                 they exceed the budget of their namespace or of the fleet; ask their owner to shrink them, or"
             ),
         };
         let effect = match self.kept {

@@ -77,7 +77,7 @@ async fn restore(cluster: &Cluster, installation: &Installation, engine: &mut En
     // The controller also ignores a state that it cannot parse.
     let state: Value = data.get("state").and_then(|state| serde_json::from_slice(&state.0).ok()).unwrap_or_default();
     NewerFormat::check(state["format"].as_u64()).with_context(failed)?;
-    engine.restore_fleet_shares(serde_json::from_value(state["shares"].clone()).unwrap_or_default());
+    engine.restore_fleet_shares(serde_json::from_value(state).unwrap_or_default());
     Ok(())
 }
 

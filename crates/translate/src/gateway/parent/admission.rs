@@ -29,14 +29,15 @@ impl Parent {
             CaSource::ConfigMap(name) => ObjectId::new(ObjectKind::ConfigMap, name),
             CaSource::Secret(name) => ObjectId::new(ObjectKind::Secret, name),
         });
-        let references = secrets.chain(authorities).chain([cost::attached_policies(namespace)]);
+        let policies = [cost::attached_policies(namespace), cost::parent_policy_data(namespace)];
+        let references = secrets.chain(authorities).chain(policies);
         let validations = self.listeners.iter().filter_map(|listener| listener.validation.as_ref());
         let joined = validations.filter(|(validation, _)| validation.ca_certificate_refs.len() > 1).count();
         let listeners = self.listeners.len() as u64 * LISTENER + (joined * SecretFile::JOINED_BYTES_MAX) as u64;
         let certificates: usize = self.listeners.iter().map(|listener| listener.certificates.len()).sum();
         let bytes = cost::OBJECT + listeners + certificates as u64 * CERTIFICATE;
         let hosts = (0..self.listeners.len()).filter_map(|index| self.host_use(index)).collect();
-        Usage { bytes, refused_bytes: bytes, hosts, ..Usage::default() }.with_references(namespace, references)
+        Usage { bytes, refused_bytes: bytes, hosts, ..Usage::default() }.with_references(references)
     }
 
     /// No listener can stand for another, because each has its own routes.

@@ -67,7 +67,7 @@ impl Route {
         let services = self.services().into_iter().map(|name| ObjectId::new(ObjectKind::Service, name));
         let policies = self.policy_references().into_iter().map(|name| ObjectId::new(ObjectKind::RoutePolicy, name));
         let of_namespace = [cost::attached_policies(namespace), cost::policy_data(namespace)];
-        usage.with_references(namespace, services.chain(policies).chain(of_namespace))
+        usage.with_references(services.chain(policies).chain(of_namespace))
     }
 
     /// Closes the route in the fleets of a budget.

@@ -1,12 +1,15 @@
 //! The budgets of a namespace and of a fleet bound what objects cost, and refuse no older object for a newer one.
 
+mod full_fleet;
 mod refused;
+mod shared_data;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 use testkit::Rng;
-use translate::{Change, Engine, Served, Settings, translate};
+use translate::{Change, Engine, Served, Settings, Shares, Translation, translate};
 
 use crate::support::proxy::{Outcome, Proxy, Request};
 use crate::support::{self, gateway_api, object, shared_hosts};
@@ -67,15 +70,33 @@ fn with_tls(mut ingress: Value, secret: &str) -> Value {
 }
 
 fn start(changes: impl IntoIterator<Item = Change>) -> Engine {
+    start_from(Arc::default(), changes)
+}
+
+/// Returns what a leader would store of the shares, after a round trip through JSON.
+fn stored_shares(engine: &Engine) -> Arc<Shares> {
+    serde_json::from_value(json!(engine.cluster().fleet_shares.latest())).unwrap()
+}
+
+fn start_from(shares: Arc<Shares>, changes: impl IntoIterator<Item = Change>) -> Engine {
     let mut engine = Engine::new(Settings::local(80, 443));
+    engine.restore_fleet_shares(shares);
     engine.apply(changes.into_iter().collect());
     engine
+}
+
+fn objects_of(engine: &Engine) -> impl Iterator<Item = Change> {
+    engine.cluster().iter().cloned().map(Change::Put)
 }
 
 /// Returns the message of each object that exceeds a budget, after comparing the engine with a full translation.
 fn refusals(engine: &Engine) -> BTreeMap<String, String> {
     let translation = engine.translation();
     assert_eq!(translation, translate(engine.cluster()));
+    refusals_in(&translation)
+}
+
+fn refusals_in(translation: &Translation) -> BTreeMap<String, String> {
     let refusals = translation.drafts.iter().filter_map(|(id, draft)| {
         let finding = draft.findings.iter().find(|finding| finding.message.contains("tenancy.budget"))?;
         assert_eq!(draft.served, Served::Refused, "{id}");
@@ -259,7 +280,7 @@ fn a_translation_without_an_engine_refuses_what_a_starting_controller_does() {
         cluster.apply(change);
     }
     let engine = start(changes);
-    assert_eq!(refused(&engine), ["a/i5", "a/i6", "a/i7", "a/i8"]);
+    assert_eq!(refused(&engine), ["a/i6", "a/i7", "a/i8"]);
     assert_eq!(translate(&cluster), engine.translation());
 }
 
@@ -299,10 +320,9 @@ fn an_old_object_that_grows_in_a_full_fleet_displaces_no_other_namespace() {
 #[test]
 fn reverting_an_edit_restores_what_it_displaced_in_an_overfull_fleet() {
     let mut engine = full_fleet();
-    engine.apply(vec![put(ingress("b", "one", 3, 17))]);
-    // The endpoints of another namespace take the fleet beyond any room for growth.
-    engine.apply(vec![service("b", "one"), slice("b", "one", 50)]);
-    for (paths, displaced) in [(5, "a/two"), (30, "a/one")] {
+    // Another namespace takes all the room for growth.
+    engine.apply(vec![put(ingress("b", "one", 3, 10))]);
+    for (paths, displaced) in [(6, "a/two"), (30, "a/one")] {
         engine.apply(vec![put(ingress("a", "one", 1, paths))]);
         assert_eq!(refused(&engine), [displaced]);
         engine.apply(vec![put(ingress("a", "one", 1, 1))]);
@@ -314,7 +334,7 @@ fn reverting_an_edit_restores_what_it_displaced_in_an_overfull_fleet() {
 fn after_a_restart_data_that_has_grown_displaces_no_smaller_namespace() {
     let hostile = ["a", "b"].map(|name| [put(ingress(name, "i", 0, 1)), service(name, "i"), slice(name, "i", 250)]);
     let honest = [put(ingress("shop", "i", 1, 10)), fleet(&json!({"fleetBytes": 32 * KIB}))];
-    assert_eq!(refused(&start(hostile.into_iter().flatten().chain(honest))), ["b/i"]);
+    assert_eq!(refused(&start(hostile.into_iter().flatten().chain(honest))), ["a/i", "b/i"]);
 }
 
 #[test]
@@ -332,10 +352,7 @@ fn no_change_in_one_namespace_refuses_a_served_object_of_another() {
                 _ => vec![put(value)],
             });
             let after = refused(&engine);
-            // An object that gets room in the fleet takes precedence over newer ones of its own namespace.
-            let admitted = before.iter().filter(|key| !after.contains(key));
-            let changed: Vec<_> = admitted.map(|key| &key[..1]).chain([namespace]).collect();
-            let is_hurt = |key: &&String| !before.contains(*key) && !changed.contains(&&key[..1]);
+            let is_hurt = |key: &&String| !before.contains(*key) && key[..1] != *namespace;
             assert_eq!(after.iter().find(is_hurt), None, "seed {seed}");
             support::assert_consistent(&engine.translation());
             before = after;
@@ -358,7 +375,8 @@ fn large_namespaces_cannot_fill_the_reserve_of_small_ones() {
         engine.apply(vec![put(costly(["a", "b"][number % 2], number))]);
     }
     engine.apply((20..120).map(|number| put(ingress("a", &format!("i{number}"), number, 1))).collect());
-    assert!(((7 << 20) - 8_192..=7 << 20).contains(&engine.cost()), "{}", engine.cost());
+    // Each of the two shares is rounded up to 32 KiB.
+    assert!(((7 << 20) - (64 << 10)..=7 << 20).contains(&engine.cost()), "{}", engine.cost());
     engine.apply(vec![service("a", "i0"), slice("a", "i0", 10_000)]);
     assert!(engine.cost() > 8 << 20, "endpoints are admitted in a full fleet");
 
@@ -388,9 +406,7 @@ fn with_the_stored_shares_a_restart_admits_no_waiting_object_in_place_of_a_serve
         start((0..10).map(|number| put(costly("large", number))).chain([fleet(&json!({"fleetBytes": 8 << 20}))]));
     engine.apply((0..24).map(|number| put(costly(&format!("n{}", number % 3), number))).collect());
 
-    let mut restarted = Engine::new(Settings::local(80, 443));
-    restarted.restore_fleet_shares(engine.cluster().fleet_shares.waiting.clone());
-    restarted.apply(engine.cluster().iter().cloned().map(Change::Put).collect());
+    let restarted = start_from(stored_shares(&engine), objects_of(&engine));
     assert_eq!(refused(&restarted), refused(&engine));
 }
 
