@@ -108,6 +108,14 @@ pub fn ingress(namespace: &str, name: &str, host: &str, service: &str, port: u16
     )
 }
 
+/// Returns the manifest of the default fleet with this `tenancy.hostReservationSeconds`.
+pub fn reservation_setting(seconds: u32) -> String {
+    format!(
+        "apiVersion: scalws.io/v1alpha1\nkind: ProxyFleet\nmetadata: {{name: default, namespace: scalws}}\nspec:\n  \
+         workload: {{kind: Deployment, name: proxies}}\n  settings: {{tenancy: {{hostReservationSeconds: {seconds}}}}}\n"
+    )
+}
+
 /// A self-signed certificate and its private key.
 #[derive(Debug)]
 pub struct Pair {

@@ -72,9 +72,9 @@ impl Job {
     fn of(test: &Test) -> Job {
         match test.binary.as_str() {
             "e2e/sim" => Job::Sim,
+            "e2e/process" | "e2e/cluster" if test.is_in_module("upgrade") => Job::Upgrade,
             "e2e/process" => Job::Process,
             "e2e/cluster" if test.name.starts_with("failover::") => Job::Failover,
-            "e2e/cluster" if test.is_in_module("upgrade") => Job::Upgrade,
             "e2e/cluster" if test.is_in_module("release_artifacts") => Job::Release,
             "e2e/cluster" if test.is_in_module("dockerfile") => Job::Dockerfile,
             "e2e/cluster" if test.is_in_module("serial") => Job::Serial,
@@ -92,7 +92,7 @@ impl Job {
         match self {
             Job::Sim => "--test=sim",
             Job::Process => "--test=process",
-            Job::Translate | Job::Crates => "--tests",
+            Job::Translate | Job::Crates | Job::Upgrade => "--tests",
             _ => "--test=cluster",
         }
     }

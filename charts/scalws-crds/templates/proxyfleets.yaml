@@ -850,6 +850,14 @@ spec:
                           type: string
                         maxItems: 4096
                         type: array
+                      hostReservationSeconds:
+                        description: >-
+                          How long a released host stays reserved for its namespace, 3600 by default.
+                          With 0, a waiting claim of another namespace gets it at once.
+                        format: int32
+                        maximum: 86400
+                        minimum: 0
+                        type: integer
                       ignoreSnippets:
                         description: >-
                           Namespaces where snippets and ModSecurity are ignored with a warning instead of
@@ -2033,6 +2041,14 @@ spec:
                           type: string
                         maxItems: 4096
                         type: array
+                      hostReservationSeconds:
+                        description: >-
+                          How long a released host stays reserved for its namespace, 3600 by default.
+                          With 0, a waiting claim of another namespace gets it at once.
+                        format: int32
+                        maximum: 86400
+                        minimum: 0
+                        type: integer
                       ignoreSnippets:
                         description: >-
                           Namespaces where snippets and ModSecurity are ignored with a warning instead of

@@ -165,6 +165,21 @@ tests:
         summary: Fleet edge/public is at 95% of its budget.
         description: Objects beyond it return 503. Run `scalwsctl check`.
   - {alertname: ScalwsBudgetNearlyFull, eval_time: 7m, exp_alerts: []}
+- name: a takeover fires for an hour
+  interval: 1m
+  input_series:
+  - {series: 'scalws_controller_host_takeover_timestamp_seconds{fleet="edge/public"}', values: _x2 120x70}
+  alert_rule_test:
+  - {alertname: ScalwsHostTakenOver, eval_time: 1m, exp_alerts: []}
+  - alertname: ScalwsHostTakenOver
+    eval_time: 3m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: edge/public}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwshosttakenover
+        summary: A waiting claim has taken a host of fleet edge/public from another namespace.
+        description: The host's requests now go to the new namespace. Run `scalwsctl hosts`.
+  - {alertname: ScalwsHostTakenOver, eval_time: 63m, exp_alerts: []}
 - name: a failing watch fires; a kind that is not installed does not
   interval: 1m
   input_series:

@@ -210,6 +210,13 @@ groups:
       runbook_url: docs/reference/alerts.md#scalwsbudgetnearlyfull
       summary: '{{ with $labels.object_namespace }}Namespace {{ . }} in fleet{{ else }}Fleet{{ end }} {{ $labels.fleet }} is at {{ $value | humanizePercentage }} of its budget.'
       description: Objects beyond it return 503. Run `scalwsctl check`.
+  - alert: ScalwsHostTakenOver
+    expr: time() - max by (fleet) (scalws_controller_host_takeover_timestamp_seconds) < 3600
+    labels: {severity: warning}
+    annotations:
+      runbook_url: docs/reference/alerts.md#scalwshosttakenover
+      summary: A waiting claim has taken a host of fleet {{ $labels.fleet }} from another namespace.
+      description: The host's requests now go to the new namespace. Run `scalwsctl hosts`.
   - alert: ScalwsWatchFailing
     expr: max by (kind) (scalws_controller_watches{state=~"waiting|listing"}) > 0
     for: 5m

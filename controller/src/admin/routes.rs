@@ -4,6 +4,7 @@ mod changes;
 pub(super) mod tenant;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
@@ -15,7 +16,7 @@ use config::Domain;
 use http::{Method, StatusCode, Uri, header};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
-use status::{Excerpts, Failure, Overview, OwnerStatus, Paused, WaitRequest, WaitResponse};
+use status::{Event, Excerpts, Failure, Overview, OwnerStatus, Paused, WaitRequest, WaitResponse};
 use translate::{HostOwner, NamespacedName, ObjectId, ObjectKind};
 
 use super::access::Access;
@@ -24,7 +25,7 @@ use super::wait::{self, WaitError};
 use super::{HOSTS, page, restrict};
 use crate::changes::route_list;
 use crate::pipeline::{DebugView, Scan, Stopped, WorkerHandle};
-use crate::report::{Report, StatusView};
+use crate::report::{Report, StatusView, ownership};
 use crate::source::cluster::WatchStates;
 use crate::tasks::Tasks;
 use crate::telemetry::metrics::Registry;
@@ -34,6 +35,7 @@ pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
 const MAX_HOST_BYTES: usize = 255;
 const TENANT_ROUTES_MAX: usize = 5_000;
 const SYNCING: &str = "the initial sync is not complete";
+const PIPELINE_TIMEOUT: Duration = Duration::from_millis(500);
 const OBJECTS: &str = "/v1/objects/";
 
 /// The state of the admin API's handlers.
@@ -143,6 +145,7 @@ async fn object(State(api): State<Api>, uri: Uri) -> Response {
         Ok(object) => object,
         Err((code, why)) => return failure(code, why),
     };
+    let contested = api.contested_hosts(&object).await;
     let error = api.watch_error();
     let StatusView { report: shared, fleets } = &api.status;
     if shared.read(Report::leads) && !fleets.is_published() {
@@ -156,7 +159,10 @@ async fn object(State(api): State<Api>, uri: Uri) -> Response {
             Some(why) => failure(StatusCode::NOT_FOUND, format!("the controller has no status for {object}: {why}")),
             None => blocking(move || not_found(&object, &api.status.similar(&object, None), "status -o wide")).await,
         },
-        Some(Some(why)) => json(StatusCode::OK, &why),
+        Some(Some(mut why)) => {
+            why.object.events.extend(contested);
+            json(StatusCode::OK, &why)
+        }
     }
 }
 
@@ -332,6 +338,15 @@ impl Api {
             return Some(self.not_leading());
         }
         (!self.status.fleets.is_published()).then(|| failure(StatusCode::SERVICE_UNAVAILABLE, SYNCING))
+    }
+
+    /// Returns the warnings about the hosts of an object for which another namespace waits. There are none while the
+    /// pipeline is busy, because `why` is needed most at that time.
+    async fn contested_hosts(&self, object: &ObjectId) -> Vec<Event> {
+        match tokio::time::timeout(PIPELINE_TIMEOUT, self.worker.contested_hosts(object.clone())).await {
+            Ok(Ok(hosts)) => ownership::contested_events(hosts).collect(),
+            Ok(Err(Stopped)) | Err(_) => Vec::new(),
+        }
     }
 
     /// Returns whether the initial sync is under way and nothing holds it up, so that an overview would be empty.

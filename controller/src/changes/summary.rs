@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use config::{Body, ClientVerify, HostBody, HostName, HostTls, Kind, ResourceId};
+use config::{Body, ClientVerify, Envelope, HostBody, HostName, HostTls, Kind, ResourceId};
 use serde_json::Value;
 use status::{Effect, EffectKind, namespace_of};
-use translate::FleetName;
+use translate::{FleetName, ObjectKind};
 
 use super::fields::{changed_fields, changed_route_fields};
 use super::routes::{Budget, Lookup, Protections, Route, RouteKey, Routes, read};
@@ -126,7 +126,12 @@ impl Summary<'_> {
         let mut ports = BTreeMap::<_, Vec<_>>::new();
         for id in ids {
             let Ok(HostName { listener, domain }) = HostName::from_name(&id.name) else { continue };
-            let [old, new] = [self.before, self.after].map(|lookup| read(lookup, id));
+            // A name that only the fleet has is reserved or assigned, and serves nothing.
+            let is_claimed = |(envelope, _): &(Envelope, Option<Body>)| {
+                domain.is_any()
+                    || envelope.origin.first().is_none_or(|origin| origin.kind != ObjectKind::ProxyFleet.as_str())
+            };
+            let [old, new] = [self.before, self.after].map(|lookup| read(lookup, id).filter(is_claimed));
             let origin = new.as_ref().or(old.as_ref()).and_then(|(envelope, _)| envelope.origin.first());
             let object = origin.map(ToString::to_string).unwrap_or_default();
             match (old, new) {
@@ -186,9 +191,8 @@ impl Summary<'_> {
     fn shared(&mut self, id: &ResourceId) {
         let [old, new] = [self.before, self.after].map(|lookup| read(lookup, id).map(|(envelope, _)| envelope));
         let object = new.as_ref().or(old.as_ref()).and_then(|it| it.origin.first()).map(ToString::to_string);
-        let body = |envelope: &config::Envelope| {
-            envelope.body.as_ref().and_then(|it| serde_json::from_str::<Value>(it.get()).ok())
-        };
+        let body =
+            |envelope: &Envelope| envelope.body.as_ref().and_then(|it| serde_json::from_str::<Value>(it.get()).ok());
         let what = match (&old, &new) {
             (Some(old), Some(new)) if body(old) != body(new) => {
                 format!("changed {}", changed_fields(&body(old), &body(new)))

@@ -217,7 +217,7 @@ impl ClaimStore {
 
         let config_map = format!("{}/{}", self.named.namespace, self.named.name);
         tracing::info!(config_map, "the stored table of host owners was replaced; applying it");
-        Ok(worker.restore_backup(table).await?)
+        Ok(worker.restore_owner_table(table).await?)
     }
 
     /// Returns `false` if the write must be retried. A forbidden write is retried at the next change.

@@ -1,5 +1,6 @@
 //! Sends commands to the pipeline thread, and receives its replies.
 
+use std::collections::BTreeSet;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -7,7 +8,7 @@ use std::sync::mpsc::Sender;
 use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use translate::webhook::{Lookup, References};
-use translate::{Change, ClusterState, FleetName, HostOwner, OwnerTable, Translation};
+use translate::{Change, ClusterState, FleetName, HostOwner, ObjectId, OwnerTable, Translation};
 
 use super::safeguards::{SharedState, StoredState};
 use crate::fleets::Target;
@@ -38,12 +39,12 @@ pub(super) enum Command {
     Debug(DebugView, oneshot::Sender<Value>),
     Apply(Change),
     RestoreOwnerTable(OwnerTable, oneshot::Sender<()>),
-    RestoreBackup(OwnerTable, oneshot::Sender<()>),
     OwnerTable(oneshot::Sender<OwnerTable>),
     RestoreState(Option<StoredState>, oneshot::Sender<()>),
     Promote(Option<String>, oneshot::Sender<Vec<FleetName>>),
     Snapshot(oneshot::Sender<(ClusterState, Translation)>),
     HostOwners(oneshot::Sender<Vec<HostOwner>>),
+    ContestedHosts(ObjectId, oneshot::Sender<BTreeSet<String>>),
     LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
 }
 
@@ -83,11 +84,6 @@ impl WorkerHandle {
         self.request(|reply| Command::RestoreOwnerTable(table, reply)).await
     }
 
-    /// Applies an owner table that may be much older than this replica's, and publishes the result.
-    pub(super) async fn restore_backup(&self, table: OwnerTable) -> Result<(), Stopped> {
-        self.request(|reply| Command::RestoreBackup(table, reply)).await
-    }
-
     /// Applies the state that a leader has stored, and publishes the result. `None` means that there is no store.
     pub(crate) async fn restore_state(&self, state: Option<StoredState>) -> Result<(), Stopped> {
         self.request(|reply| Command::RestoreState(state, reply)).await
@@ -116,7 +112,12 @@ impl WorkerHandle {
         self.request(Command::HostOwners).await
     }
 
-    /// Looks up the references of an Ingress between two batches. `permit` is held while the command is queued.
+    /// See [`translate::Engine::contested_hosts`].
+    pub(crate) async fn contested_hosts(&self, object: ObjectId) -> Result<BTreeSet<String>, Stopped> {
+        self.request(|reply| Command::ContestedHosts(object, reply)).await
+    }
+
+    /// Looks up the references of an object between two batches. `permit` is held while the command is queued.
     pub(crate) async fn look_up(&self, references: References, permit: OwnedSemaphorePermit) -> Option<Lookup> {
         self.request(|reply| Command::LookUp(Box::new(references), permit, reply)).await.ok()?
     }

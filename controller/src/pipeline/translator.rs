@@ -81,11 +81,10 @@ impl Translator {
         self.engine.restore_owner_table(table)
     }
 
-    /// See [`Engine::restore_fleet_shares`]. A running engine keeps its own.
-    pub(super) fn restore_fleet_shares(&mut self, shares: &BTreeMap<String, Shares>) {
-        if !self.has_started {
-            self.engine.restore_fleet_shares(shares.clone());
-        }
+    /// See [`Engine::restore_fleet_shares`].
+    pub(super) fn restore_fleet_shares(&mut self, shares: &Arc<Shares>) -> Delta {
+        self.set_time();
+        self.engine.restore_fleet_shares(Arc::clone(shares))
     }
 
     fn set_time(&mut self) {
@@ -95,6 +94,11 @@ impl Translator {
     /// See [`Engine::take_changed_references`].
     pub(super) fn take_changed_references(&mut self) -> BTreeSet<ObjectId> {
         self.engine.take_changed_references()
+    }
+
+    /// See [`Engine::take_owner_changes`].
+    pub(super) fn take_owner_changes(&mut self) -> Vec<translate::OwnerChange> {
+        self.engine.take_owner_changes()
     }
 
     /// Returns the active objects.
@@ -177,7 +181,7 @@ impl Translator {
         let owners = self.cluster().owner_table().clone();
         let failed = self.engine.cluster();
         let mut state = ClusterState::new(failed.settings().clone());
-        let shares = failed.fleet_shares.waiting.clone();
+        let shares = Arc::clone(failed.fleet_shares.latest());
         let mut kept = failed.kept_certificates.clone();
 
         let mut published = None;
@@ -190,7 +194,7 @@ impl Translator {
             // Translation is deterministic, so this is what was published.
             self.engine = Engine::new(state.settings().clone());
             self.restore_owner_table(&owners);
-            self.engine.restore_fleet_shares(shares.clone());
+            self.engine.restore_fleet_shares(Arc::clone(&shares));
             self.engine.restore_kept_certificates(kept.clone());
             self.engine.apply(objects);
             published = Some(self.engine.translation());

@@ -65,6 +65,7 @@ impl Report {
         events.extend(self.kept_certificate_events(object));
         events.extend(self.revocation_list_events(object));
         events.extend(self.rollout_event(object));
+        events.extend(self.owner_change_events(object));
         events.extend(self.acme_events(object));
         events.extend(self.file_events(object));
         events.extend(self.rejection_events(object));
@@ -118,7 +119,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::report::revocation_lists;
+    use crate::report::{ownership, revocation_lists};
     use crate::source::cluster::UNREADABLE;
 
     #[test]
@@ -132,6 +133,7 @@ mod tests {
             .copied()
             .chain(own)
             .chain([NO_ENDPOINTS, revocation_lists::EXPIRING, revocation_lists::EXPIRED])
+            .chain([ownership::OWNER_CHANGED, ownership::CONTESTED])
             .chain(["RollingOut", "RolledBack", "RolledOut"])
             .chain(super::super::acme::REASONS)
             .collect();

@@ -418,8 +418,10 @@ impl Report {
             Some(format!("the pods of fleet {fleet} have not been listed yet"))
         });
 
+        let mut status = self.object_status(object, desired, now_us);
+        status.events.extend(self.inherited_login_events(object));
         Some(Why {
-            object: self.object_status(object, desired, now_us),
+            object: status,
             generation: self.objects.active.get(object).copied().unwrap_or(0),
             live: stale_reason.is_none()
                 && self.is_fully_served(object)

@@ -63,6 +63,7 @@ struct Gauges {
     stalled: Series<Count, 2>,
     budgets: Series<Gauge<f64, AtomicU64>, 2>,
     last_change: Series<Gauge, 1>,
+    takeovers: Series<Gauge, 1>,
     certificates: Series<Count, 1>,
     certificate_expiries: Series<Gauge, 2>,
     namespace_expiries: Series<Gauge, 1>,
@@ -93,6 +94,7 @@ impl Gauges {
             unconfirmed: registry.add("deletions_unconfirmed", &[], "1 while a deleted class or CRD stays in effect until `scalwsctl confirm`", new()),
             stalled: registry.series("rollout_stalled", ["fleet", "reason"], "1 while a fleet serves its last good settings, by reason: `RolledBack` or `SettingInvalid`", new),
             budgets: registry.series("budget_used_ratio", ["fleet", "object_namespace"], "How much of a budget is asked for, from 0.8 on. The namespace is empty for the budget of the fleet", Gauge::default),
+            takeovers: registry.series("host_takeover_timestamp_seconds", ["fleet"], "Unix time at which a waiting claim last took a host from another namespace, without an assignment", Gauge::default),
             last_change: registry.series("last_change_timestamp_seconds", ["kind"], "Unix time of the latest entry in `scalwsctl history` for a kind of object", Gauge::default),
             certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for \
                  each fleet, by state: `valid`, `expiring`, `expired`", new),
@@ -141,6 +143,9 @@ impl Gauges {
             for usage in &report.budgets {
                 let namespace = usage.namespace.as_deref().unwrap_or_default();
                 self.budgets.of([&usage.fleet, namespace]).set(usage.percent as f64 / 100.0);
+            }
+            for (fleet, second) in &report.owner_changes.takeovers {
+                self.takeovers.of([&fleet.to_string()]).set(*second);
             }
             for (kind, second) in &report.history.latest {
                 self.last_change.of([kind]).set(*second);

@@ -22,6 +22,7 @@ mod liveness;
 pub(crate) mod metrics;
 mod object_log;
 mod objects;
+pub(crate) mod ownership;
 pub(crate) mod provisioning;
 mod proxies;
 mod proxy_fleets;
@@ -94,6 +95,7 @@ pub struct Report {
     /// The budgets that are nearly full.
     pub(crate) budgets: Vec<translate::BudgetUsage>,
     history: history::History,
+    owner_changes: ownership::OwnerChanges,
     /// The ProxyFleets whose new version is being published.
     changed_fleets: Vec<ObjectId>,
     leading_since_us: u64,
@@ -194,6 +196,9 @@ impl Report {
     pub fn changed(&mut self, changes: &[Change], faults: &[ObjectId]) {
         for change in changes {
             let Some(id) = change.object_id() else { continue };
+            if matches!(change, Change::Delete(_)) {
+                self.owner_changes.forget(&id);
+            }
             self.status_targets.edit().changes(&id);
             self.acme.edit().object_changed(&id, change);
             self.objects.edit().apply(id, change);

@@ -9,6 +9,7 @@
 //! - `standalone`: `scalws.yaml`, for a proxy without an agent.
 //! - `schema`: the JSON Schema of these types.
 
+mod assigned_hosts;
 mod body;
 mod credentials;
 mod envelope;
@@ -21,6 +22,7 @@ mod standalone;
 mod syntax;
 mod validate;
 
+pub use assigned_hosts::{AssignedHosts, HostPattern};
 pub use body::Body;
 pub use credentials::certificate::Leaf;
 pub use validate::body::check_route;

@@ -30,7 +30,7 @@ pub use config::{Captures, MatchBudget, OverBudget, PathError, normalize};
 pub use forwarded::{Hop, TrustedProxies};
 pub use handling::{
     Check, CheckedRequest, EarlyResponse, Environment, HostSettings, IncomingRequest, MatchedRoute, Pending, Policy,
-    Reason, RouteChecks, RuleResponse, find_route, without_password,
+    Reason, Responder, RouteChecks, RuleResponse, find_route, without_headers, without_password,
 };
 pub use networks::Networks;
 pub use rewrite::{upstream_host, upstream_target};

@@ -2,15 +2,19 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
+use std::ops::Range;
 
-use config::limits::POLICY_PATTERN_BYTES_MAX;
+use config::limits::{POLICY_PATTERN_BYTES_MAX, RULES_MAX};
 use config::{Anchoring, Case, MatchBudget, Pattern, PatternCompiler, RuleCondition, RuleTest, TextMatch};
-use http::HeaderName;
 use http::header::{COOKIE, HOST};
+use http::{HeaderMap, HeaderName};
 
 use crate::routing::alias;
 use crate::routing::ambiguity::{is_plain, merged, paths_to_authorize};
 use crate::{MatchError, Networks, RequestInfo};
+
+// A set of rules is one bit for each.
+const _: () = assert!(RULES_MAX <= u64::BITS as usize);
 
 /// The compiled conditions of a list of [`config::Rule`]s.
 #[derive(Debug)]
@@ -21,6 +25,7 @@ struct Rule {
     conditions: Box<[Condition]>,
     coverage: Coverage,
     identifies_client: bool,
+    rejects: bool,
 }
 
 /// Which spellings of its paths a rule applies to.
@@ -66,26 +71,53 @@ impl Rules {
         Ok(Rules(rules.collect::<Result<_, _>>()?))
     }
 
-    /// Returns the index of the first rule that matches. As in nginx, `%2F` is a slash and adjacent slashes are one.
+    /// Returns a bit for each rule that tests a header, unless it only rejects the clients that send the header.
+    pub(crate) fn testing_value_of(&self, header: &HeaderName) -> u64 {
+        let mut rules = 0;
+        for (index, rule) in self.0.iter().enumerate().take(RULES_MAX) {
+            let tests_value = |condition: &Condition| match &condition.test {
+                Test::Header(name, _) => is_alias(name, header) && !(rule.rejects && condition.tests_presence()),
+                _ => false,
+            };
+            if rule.conditions.iter().any(tests_value) {
+                rules |= 1 << index;
+            }
+        }
+        rules
+    }
+
+    /// Returns the index of the first rule in `range` that matches. `headers_of` gives each rule its headers. As in
+    /// nginx, `%2F` is a slash and adjacent slashes are one.
     ///
     /// # Errors
     /// Fails if no rule matches, but a backend could interpret the path or method as one that a rule matches.
     /// Also fails if the request's budget is spent.
-    pub fn find(&self, info: &RequestInfo<'_>) -> Result<Option<usize>, MatchError> {
-        let found = self.find_unchecked(info);
+    pub(crate) fn find<'h>(
+        &self,
+        range: Range<usize>,
+        info: &RequestInfo<'_>,
+        headers_of: impl Fn(usize) -> &'h HeaderMap,
+    ) -> Result<Option<usize>, MatchError> {
+        let found = self.find_unchecked(range, info, headers_of);
         info.budget.check()?;
         found
     }
 
     /// The result is meaningless if the budget is spent.
-    fn find_unchecked(&self, info: &RequestInfo<'_>) -> Result<Option<usize>, MatchError> {
+    fn find_unchecked<'h>(
+        &self,
+        range: Range<usize>,
+        info: &RequestInfo<'_>,
+        headers_of: impl Fn(usize) -> &'h HeaderMap,
+    ) -> Result<Option<usize>, MatchError> {
         let merged = if is_plain(info.path) { None } else { Some(merged(info.path)) };
         let path = Path::new(merged.as_deref().unwrap_or(info.path));
 
         // The rules that fail only because of the path, if that may have other interpretations.
         let mut candidates = Vec::new();
         let mut matches_alias = false;
-        for (index, rule) in self.0.iter().enumerate() {
+        for (index, rule) in self.0.iter().enumerate().take(range.end).skip(range.start) {
+            let info = &RequestInfo { headers: headers_of(index), ..*info };
             if !rule.conditions.iter().all(|condition| condition.holds_for_request(info)) {
                 continue;
             }
@@ -124,9 +156,10 @@ impl Rule {
         let conditions = conditions.collect::<Result<_, _>>()?;
 
         let identifies_client = rule.when.iter().any(identifies_client);
-        let is_access_control = rule.status >= 400 || identifies_client;
+        let rejects = rule.status >= 400;
+        let is_access_control = rejects || identifies_client;
         let coverage = if is_access_control { Coverage::WithAliases } else { Coverage::AsWritten };
-        Ok(Rule { conditions, coverage, identifies_client })
+        Ok(Rule { conditions, coverage, identifies_client, rejects })
     }
 }
 
@@ -273,6 +306,22 @@ impl Condition {
         Ok(Condition { test, not: *not })
     }
 
+    /// Returns whether the condition holds for a header with any value, and not for an absent one.
+    fn tests_presence(&self) -> bool {
+        let Test::Header(_, matchers) = &self.test else { return false };
+        let budget = MatchBudget::default();
+        let matches = |value: &[u8]| matchers.iter().any(|matcher| matcher.matches(value, &budget));
+        if !self.not {
+            return !matches(b"") && [b"a", b"Z", b"7"].iter().all(|value| matches(*value));
+        }
+
+        // Samples would miss a value such as `admin` in the list.
+        matchers.iter().all(|matcher| match matcher {
+            Matcher::Exact(text) => text.is_empty(),
+            Matcher::Prefix(_) | Matcher::Regex(_) => false,
+        })
+    }
+
     /// Evaluates the condition, unless it tests the path.
     fn holds_for_request(&self, info: &RequestInfo<'_>) -> bool {
         let holds =
@@ -303,7 +352,7 @@ impl Condition {
 }
 
 /// Returns whether a CGI application sees the two names as one (RFC 3875 section 4.1.18).
-fn is_alias(one: &HeaderName, other: &HeaderName) -> bool {
+pub(crate) fn is_alias(one: &HeaderName, other: &HeaderName) -> bool {
     let fold = |byte| if byte == b'_' { b'-' } else { byte };
     one.as_str().bytes().map(fold).eq(other.as_str().bytes().map(fold))
 }

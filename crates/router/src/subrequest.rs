@@ -8,13 +8,14 @@ use std::net::{IpAddr, Ipv4Addr};
 use http::{HeaderMap, HeaderName};
 
 /// Has one entry `scalws-PROCESS; for="CLIENT"` for each subrequest that led to a request. That of a
-/// [`Purpose::Authentication`] ends with `; purpose=auth`.
+/// [`Purpose::Authentication`] ends with `; purpose=auth; from=NAMESPACE`.
 pub const CDN_LOOP: HeaderName = HeaderName::from_static("cdn-loop");
 
 /// A request with more entries is a loop. This allows a mirror to a host whose login service also has authentication.
 pub const DEPTH_MAX: usize = 3;
 
 const AUTHENTICATION: &str = "purpose=auth";
+const SENDER: &str = "from=";
 
 /// Why a subrequest is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,14 +27,16 @@ pub enum Purpose {
 }
 
 /// One subrequest that led to a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subrequest {
-    /// Identifies the process that sent it.
+    /// Lets the process that sent it recognize it.
     pub process: u64,
     /// The client of the request that caused it.
     pub client: IpAddr,
     /// Why it is sent.
     pub purpose: Purpose,
+    /// The namespace that asks for authentication. A proxy of the previous release names none.
+    pub sender: Option<String>,
 }
 
 impl Subrequest {
@@ -51,7 +54,8 @@ impl Subrequest {
         let process = u64::from_str_radix(parts.next()?, 16).ok()?;
         let client = parts.next()?.strip_prefix("for=")?.trim_matches('"').parse().ok()?;
         let purpose = if parts.next() == Some(AUTHENTICATION) { Purpose::Authentication } else { Purpose::Mirror };
-        Some(Subrequest { process, client, purpose })
+        let sender = parts.next().and_then(|part| part.strip_prefix(SENDER)).map(str::to_owned);
+        Some(Subrequest { process, client, purpose, sender })
     }
 }
 
@@ -59,9 +63,14 @@ impl Subrequest {
 impl fmt::Display for Subrequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "scalws-{:016x}; for=\"{}\"", self.process, self.client)?;
-        match self.purpose {
-            Purpose::Mirror => Ok(()),
-            Purpose::Authentication => write!(f, "; {AUTHENTICATION}"),
+        if self.purpose == Purpose::Mirror {
+            return Ok(());
+        }
+
+        write!(f, "; {AUTHENTICATION}")?;
+        match &self.sender {
+            Some(namespace) => write!(f, "; {SENDER}{namespace}"),
+            None => Ok(()),
         }
     }
 }

@@ -125,6 +125,11 @@ impl ClusterState {
             Change::Put(object) => {
                 self.unlink(object.kind(), object.key());
                 self.link(object);
+                if let Object::Namespace(Namespace { metadata }) = &**object
+                    && let Some(time) = metadata.deletion_timestamp
+                {
+                    self.owner_table.set_termination(metadata.name(), time);
+                }
                 match self.table(object.kind()) {
                     Some(table) => table.insert(object.key().clone(), Arc::clone(object)),
                     None => self.gateway.insert(object.id(), Arc::clone(object)),

@@ -168,9 +168,8 @@ fn parse_all(cluster: &ClusterState, stages: &mut Stages) {
 
 fn admit_all(cluster: &ClusterState, stages: &mut Stages) {
     let scopes: Vec<_> = stages.budgets.sorted().into_iter().map(|(scope, _)| scope.clone()).collect();
-    let division = if cluster.fleet_shares.is_recorded { Division::Replay } else { Division::Decide };
     for scope in scopes {
-        stages.admit(cluster, &scope, division);
+        stages.admit(cluster, &scope, Division::for_full_translation(&cluster.fleet_shares, &scope.to_string()));
     }
     for key in cluster.ingress_keys() {
         let Some(parsed) = stages.admitted_ingress(key) else { continue };
@@ -217,13 +216,18 @@ fn claim_all(cluster: &ClusterState, stages: &mut Stages) {
     }
     let keys = stages.claims.host_keys().chain(stages.gateway.claims.host_keys());
     let assigned = stages.fleets.sorted().into_iter().flat_map(|(name, fleet)| fleet.assigned_hosts(name));
-    for unit in keys.cloned().chain(assigned).map(Unit::host).collect::<BTreeSet<_>>() {
+    let stored = cluster.owner_table().hosts().cloned().map(|(fleet, domain)| HostKey { fleet, domain });
+    for unit in keys.cloned().chain(assigned).chain(stored).map(Unit::host).collect::<BTreeSet<_>>() {
         let Unit::Host(_, key) = &unit else { continue };
-        let DecidedHost { owners, served, ingress, listeners, is_shared } =
+        stages.note_release(cluster, key);
+        if !stages.is_claimed(key) && !stages.is_protected_host(key) {
+            continue;
+        }
+        let DecidedHost { owners, served, ingress, listeners, answers, .. } =
             View::new(cluster, stages, &unit).decide_host(key);
         stages.hosts.set(key, ingress.map(Arc::new));
         stages.owners.set(key, owners);
-        stages.shared_hosts.set(key, is_shared);
+        stages.login_hosts.set(key, answers);
         stages.gateway.served_routes.insert(key.clone(), served);
         stages.gateway.hosts.set(key, listeners);
     }

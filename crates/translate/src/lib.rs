@@ -49,7 +49,7 @@ pub use cluster::{
     BUILTIN_CLASS, BUILTIN_GATEWAY_CLASSES, Change, ClusterState, FleetName, FleetSettings, INGRESS_CONTROLLER,
     Settings,
 };
-pub use engine::{BudgetUsage, ClassUsage, Engine, HostOwner};
+pub use engine::{BudgetUsage, ClassUsage, Engine, HostOwner, OwnerChange};
 pub use fleet::{Addresses, default_backend_fragment};
 pub use fleet_shares::{FleetShares, Shares};
 pub use full::translate;
@@ -72,4 +72,5 @@ pub use references::pool::{set_name, uses_cluster_ip};
 pub use references::route_policy::route_policy_resource;
 pub use references::subrequest::ServiceHost;
 pub use stored_format::{NewerFormat, STORED_FORMAT};
+pub use tenancy::login_hosts::MissingAssignment;
 pub use work::estimate_work;

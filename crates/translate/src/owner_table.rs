@@ -11,13 +11,19 @@ use crate::stored_format::{NewerFormat, STORED_FORMAT};
 /// How long a row outlasts its claims, in seconds. If a deleted class or Gateway returns, all claims return together,
 /// and the row decides between them.
 const RELEASED_SECONDS: u32 = 24 * 3600;
-/// The most rows without claims. The oldest are removed first.
+/// The most rows without claims. The namespace that has the most loses its oldest first.
 const RELEASED_MAX: usize = 1 << 16;
+/// The most such rows of one namespace. It is more than the hosts that the default budget serves.
+const RELEASED_PER_NAMESPACE_MAX: usize = 1 << 14;
+/// The room for the names of released hosts in an encoded table.
+const HOST_NAMES_BYTES_MAX: usize = 64 << 10;
 const ID_BYTES: usize = 10;
 const ROW_BYTES: usize = ID_BYTES + 5;
 /// An encoded table begins with this and its format, as the name of a namespace without rows. No namespace has such a
 /// name, and a release that knows no formats skips it.
 const FORMAT_PREFIX: &str = "format=";
+/// Starts `FLEET_NAMESPACE FLEET_NAME HOST` for a released row, which is encoded like the format.
+const HOST_PREFIX: &str = "host=";
 
 /// What a row covers of its host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,6 +54,15 @@ impl RowId {
             Scope::Port(port) => format!("{fleet} {host} {port}"),
             Scope::Routes(port) => format!("{fleet} {host} {port} routes"),
         };
+        RowId::of_text(&text)
+    }
+
+    /// Identifies the released row whose time says when a namespace began to terminate. It outlasts the Namespace.
+    fn of_termination(namespace: &str) -> RowId {
+        RowId::of_text(&format!("{namespace} terminates"))
+    }
+
+    fn of_text(text: &str) -> RowId {
         let mut digest = [0; ID_BYTES];
         blake3::Hasher::new().update(text.as_bytes()).finalize_xof().fill(&mut digest);
         RowId(digest)
@@ -59,16 +74,63 @@ pub(crate) struct Row {
     pub(crate) namespace: CompactString,
     /// When the row was taken or released, in Unix seconds.
     pub(crate) since: u32,
-    /// Whether its namespace has no claim. It then comes first only if nothing else has the host.
+    /// Whether its namespace has no claim. Once the reservation has ended, it comes first only if nothing else has the
+    /// host.
     pub(crate) is_released: bool,
+    /// What the ID stands for, if that is known. Without a claim, nothing else names the host.
+    pub(crate) host: Option<RowHost>,
+}
+
+/// The fleet and host of a row.
+pub(crate) type RowHost = (FleetName, Domain);
+
+/// The rows without claims, oldest first.
+#[derive(Clone, Debug, Default)]
+struct Released {
+    all: BTreeSet<(u32, RowId)>,
+    by_namespace: BTreeMap<CompactString, BTreeSet<(u32, RowId)>>,
+    /// The number of rows of each namespace.
+    counts: BTreeSet<(usize, CompactString)>,
+}
+
+impl Released {
+    fn set(&mut self, id: RowId, row: &Row, is_listed: bool) {
+        let own = self.by_namespace.entry(row.namespace.clone()).or_default();
+        self.counts.remove(&(own.len(), row.namespace.clone()));
+        for rows in [&mut self.all, own] {
+            if is_listed {
+                rows.insert((row.since, id));
+            } else {
+                rows.remove(&(row.since, id));
+            }
+        }
+
+        match self.by_namespace[&row.namespace].len() {
+            0 => drop(self.by_namespace.remove(&row.namespace)),
+            count => drop(self.counts.insert((count, row.namespace.clone()))),
+        }
+    }
+
+    /// Returns a row that is too old, or one too many.
+    fn excess(&self, now: u32) -> Option<RowId> {
+        let &(time, oldest) = self.all.first()?;
+        if now.saturating_sub(time) > RELEASED_SECONDS {
+            return Some(oldest);
+        }
+
+        let (count, largest) = self.counts.last()?;
+        if *count > RELEASED_PER_NAMESPACE_MAX || self.all.len() > RELEASED_MAX {
+            return self.by_namespace[largest].first().map(|(_, id)| *id);
+        }
+        None
+    }
 }
 
 /// The namespace that holds each host and port of all fleets.
 #[derive(Clone, Debug, Default)]
 pub struct OwnerTable {
     rows: BTreeMap<RowId, Row>,
-    /// The rows without claims, oldest first.
-    released: BTreeSet<(u32, RowId)>,
+    released: Released,
     version: u64,
 }
 
@@ -86,46 +148,76 @@ impl OwnerTable {
         self.rows.keys().copied()
     }
 
-    /// Gives a row to a namespace, or releases it.
-    pub(crate) fn update(&mut self, id: RowId, namespace: Option<&str>, now: u32) {
-        let holder = self.rows.get(&id).filter(|row| !row.is_released).map(|row| &*row.namespace);
-        if holder != namespace
-            && let Some(name) = namespace.or(holder)
-        {
-            self.set(id, Some(Row { namespace: name.into(), since: now, is_released: namespace.is_none() }));
+    /// Returns the hosts that rows are known to stand for, possibly more than once.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = &RowHost> {
+        self.rows.values().filter_map(|row| row.host.as_ref())
+    }
+
+    /// Returns when a namespace last began to terminate, if that was within a day.
+    pub(crate) fn termination(&self, namespace: &str) -> Option<u32> {
+        self.get(RowId::of_termination(namespace)).map(|row| row.since)
+    }
+
+    pub(crate) fn set_termination(&mut self, namespace: &str, since: u32) {
+        if self.termination(namespace) != Some(since) {
+            let row = Row { namespace: namespace.into(), since, is_released: true, host: None };
+            self.set(RowId::of_termination(namespace), Some(row));
         }
     }
 
-    pub(crate) fn set(&mut self, id: RowId, row: Option<Row>) {
-        if let Some(old) = self.rows.remove(&id) {
-            self.released.remove(&(old.since, id));
+    /// Gives a row to a namespace, or releases it. Without `host`, the row keeps the one that it has.
+    pub(crate) fn update(&mut self, id: RowId, host: Option<RowHost>, namespace: Option<&str>, now: u32) {
+        let old = self.rows.get_mut(&id);
+        let host = host.or_else(|| old.as_ref()?.host.clone());
+        let holder = old.as_ref().filter(|row| !row.is_released).map(|row| &*row.namespace);
+        if holder != namespace
+            && let Some(name) = namespace.or(holder)
+        {
+            let row = Row { namespace: name.into(), since: now, is_released: namespace.is_none(), host };
+            self.set(id, Some(row));
+        } else if let Some(row) = old.filter(|row| row.host != host) {
+            row.host = host;
+            self.version += u64::from(row.is_released);
+        }
+    }
+
+    /// Returns the previous row.
+    pub(crate) fn set(&mut self, id: RowId, row: Option<Row>) -> Option<Row> {
+        let old = self.rows.remove(&id);
+        if let Some(old) = old.as_ref().filter(|old| old.is_released) {
+            self.released.set(id, old, false);
         }
         if let Some(row) = row {
             if row.is_released {
-                self.released.insert((row.since, id));
+                self.released.set(id, &row, true);
             }
             self.rows.insert(id, row);
         }
         self.version += 1;
+        old
     }
 
-    /// Removes the released rows that are too old or too many.
-    pub(crate) fn expire(&mut self, now: u32) {
-        while let Some(&(time, id)) = self.released.first()
-            && (now.saturating_sub(time) > RELEASED_SECONDS || self.released.len() > RELEASED_MAX)
-        {
-            self.set(id, None);
+    /// Removes the released rows that are too old or too many, and returns their hosts.
+    pub(crate) fn expire(&mut self, now: u32) -> Vec<RowHost> {
+        let mut hosts = Vec::new();
+        while let Some(id) = self.released.excess(now) {
+            hosts.extend(self.set(id, None).and_then(|row| row.host));
         }
+        hosts
     }
 
-    /// Replaces rows with those of `stored`. Returns the ones that differed in more than their time.
+    /// Replaces rows with those of `stored`. Returns the ones that differed in more than the time at which they were
+    /// taken.
     pub(crate) fn overwrite(&mut self, stored: &OwnerTable) -> BTreeSet<RowId> {
+        let meaning = |row: &Row| (row.namespace.clone(), row.is_released.then_some(row.since));
         let mut changed = BTreeSet::new();
         for (id, row) in &stored.rows {
-            if self.get(*id).is_none_or(|own| own.namespace != row.namespace || own.is_released != row.is_released) {
+            let own = self.get(*id);
+            let host = row.host.clone().or_else(|| own?.host.clone());
+            if own.is_none_or(|own| meaning(own) != meaning(row) || own.host != host) {
                 changed.insert(*id);
             }
-            self.set(*id, Some(row.clone()));
+            self.set(*id, Some(Row { host, ..row.clone() }));
         }
         changed
     }
@@ -153,7 +245,25 @@ impl OwnerTable {
                 encode_namespace(name, &rows, &mut bytes);
             }
         }
+        self.encode_hosts(limit.saturating_sub(bytes.len()).min(HOST_NAMES_BYTES_MAX), &mut bytes);
         (bytes, is_whole)
+    }
+
+    /// Appends the names of the latest released hosts, so that the next leader keeps them from wildcards too.
+    fn encode_hosts(&self, limit: usize, bytes: &mut Vec<u8>) {
+        let host_of = |(_, id): &(u32, RowId)| self.rows.get(id)?.host.as_ref();
+        let has_hosts = |rows: &&BTreeSet<(u32, RowId)>| rows.iter().any(|row| host_of(row).is_some());
+        let namespaces: Vec<_> = self.released.by_namespace.values().filter(has_hosts).collect();
+        for rows in &namespaces {
+            let end = bytes.len() + limit / namespaces.len();
+            for (fleet, host) in rows.iter().rev().filter_map(host_of) {
+                let name = format!("{HOST_PREFIX}{} {} {host}", fleet.namespace, fleet.name);
+                if bytes.len() + 1 + name.len() + 4 > end {
+                    break;
+                }
+                encode_namespace(&name, &[], bytes);
+            }
+        }
     }
 
     /// Reads the bytes of [`OwnerTable::encode`], as far as they are valid.
@@ -171,10 +281,17 @@ impl OwnerTable {
 
     fn decode_namespace(&mut self, bytes: &mut &[u8]) -> Option<()> {
         let namespace = take_name(bytes)?;
+        if let Some((fleet, host)) = decode_host(namespace)
+            && let Some(row) = self.rows.get_mut(&RowId::new(&fleet, &host, Scope::Host))
+        {
+            row.host = Some((fleet, host));
+        }
+
         for _ in 0..u32::from_be_bytes(take(bytes)?) {
             let id = RowId(take(bytes)?);
             let since = u32::from_be_bytes(take(bytes)?);
-            self.set(id, Some(Row { namespace: namespace.into(), since, is_released: take(bytes)? != [0] }));
+            let is_released = take(bytes)? != [0];
+            self.set(id, Some(Row { namespace: namespace.into(), since, is_released, host: None }));
         }
         Some(())
     }
@@ -193,6 +310,11 @@ fn encode_namespace(name: &str, rows: &[(bool, RowId, u32)], bytes: &mut Vec<u8>
     }
 }
 
+fn decode_host(name: &str) -> Option<RowHost> {
+    let mut words = name.strip_prefix(HOST_PREFIX)?.split(' ');
+    Some((FleetName::new(words.next()?, words.next()?), words.next()?.parse().ok()?))
+}
+
 fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     bytes.split_off(..N)?.try_into().ok()
 }
@@ -209,7 +331,7 @@ mod tests {
     fn table(rows: &[(u8, Option<&str>)]) -> OwnerTable {
         let mut table = OwnerTable::default();
         for (id, namespace) in rows {
-            table.update(RowId([*id; ID_BYTES]), *namespace, 0);
+            table.update(RowId([*id; ID_BYTES]), None, *namespace, 0);
         }
         table
     }
@@ -250,17 +372,47 @@ mod tests {
         }
     }
 
-    #[test]
-    fn the_oldest_released_rows_are_removed_above_the_limit() {
-        let id = |number: u32| RowId([&number.to_be_bytes()[..], &[0; ID_BYTES - 4]].concat().try_into().unwrap());
-        let mut table = table(&[(255, Some("claimed"))]);
-        let last = u32::try_from(RELEASED_MAX).unwrap();
-        for number in 0..=last {
-            table.update(id(number), Some("a"), 0);
-            table.update(id(number), None, number);
+    fn release(table: &mut OwnerTable, namespace: &str, count: usize, time: u32) {
+        for number in 0..count {
+            let host = (FleetName::new("proxies", "edge"), format!("{number}.{namespace}.test").parse().unwrap());
+            let id = RowId::new(&host.0, &host.1, Scope::Host);
+            table.update(id, Some(host), Some(namespace), time);
+            table.update(id, None, None, time);
         }
-        table.expire(last);
+        table.expire(time);
+    }
+
+    fn count(table: &OwnerTable, namespace: &str) -> usize {
+        table.rows.values().filter(|row| row.namespace == namespace).count()
+    }
+
+    #[test]
+    fn no_namespace_pushes_out_the_released_rows_of_a_smaller_one() {
+        let mut table = table(&[(255, Some("claimed"))]);
+        release(&mut table, "honest", 10_000, 1);
+        release(&mut table, "flood", RELEASED_PER_NAMESPACE_MAX + 1, 2);
+        assert_eq!(count(&table, "flood"), RELEASED_PER_NAMESPACE_MAX);
+
+        for namespace in ["second", "third", "fourth"] {
+            release(&mut table, namespace, RELEASED_PER_NAMESPACE_MAX, 3);
+        }
         assert_eq!(table.rows.len(), 1 + RELEASED_MAX);
-        assert_eq!(table.get(id(0)), None);
+        assert_eq!(count(&table, "honest"), 10_000);
+
+        table.expire(4 + RELEASED_SECONDS);
+        assert_eq!(table.rows.len(), 1);
+        assert!(table.released.counts.is_empty() && table.released.by_namespace.is_empty());
+    }
+
+    #[test]
+    fn the_names_of_released_hosts_are_stored_whatever_another_namespace_releases() {
+        let mut table = OwnerTable::default();
+        release(&mut table, "honest", 100, 1);
+        release(&mut table, "flood", 5_000, 2);
+
+        let (bytes, _) = table.encode(usize::MAX);
+        assert!(bytes.len() < 5_200 * ROW_BYTES + HOST_NAMES_BYTES_MAX);
+        let decoded = OwnerTable::decode(&bytes).unwrap();
+        assert_eq!(decoded.hosts().filter(|(_, host)| host.as_str().ends_with(".honest.test")).count(), 100);
     }
 }

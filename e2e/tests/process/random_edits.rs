@@ -6,7 +6,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::unix_json;
 use e2e::process::{Options, Up};
-use e2e::shop::{Shop, ingress, ingress_tls, tls_secret};
+use e2e::shop::{Shop, ingress, ingress_tls, reservation_setting, tls_secret};
 use e2e::traffic::fixture::{ShopFixture, at_rate};
 use proxy_api::Replay;
 use rand::rngs::StdRng;
@@ -124,7 +124,10 @@ async fn look(up: &Up) -> Result<Final> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_edits_converge_to_the_cold_start_state() -> Result<()> {
-    let fixture = ShopFixture::start(Shop::copy()?, &Options::default(), |_, _| Vec::new())?;
+    let shop = Shop::copy()?;
+    // A cold start on a manifest directory knows no earlier owners, and so has no reservations.
+    shop.write("fleet.yaml", &reservation_setting(0))?;
+    let fixture = ShopFixture::start(shop, &Options::default(), |_, _| Vec::new())?;
     let mut rng = StdRng::seed_from_u64(SEED);
     let secret = |n: u32| tls_secret("shop", "any", &format!("edit-{}.example.com", n / 2));
     let secrets = (0..SLOTS * 2).map(secret).collect::<Result<Vec<_>>>()?;

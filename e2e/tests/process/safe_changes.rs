@@ -190,7 +190,8 @@ fn a_deleted_class_keeps_its_routes_until_an_operator_confirms() -> Result<()> {
 
     fixture.ctl("confirm", 0, &[])?;
     fixture.up.wait()?;
-    fixture.ensure_response(&host(0), "blog/lost-and-found")
+    // The host stays reserved for `shop`, so the default backend of `blog` does not get it.
+    fixture.ensure_response(&host(0), "404")
 }
 
 #[test]

@@ -262,7 +262,8 @@ async fn an_edit_is_live_after_wait_and_no_connection_drops() -> Result<()> {
     }
     shop.remove("shop/new.yaml")?;
     up.wait()?;
-    assert_eq!(kept.get("new.example.com", "/").await?.echo("service"), "blog/lost-and-found");
+    // The host is reserved, so it does not fall to the default backend of another namespace.
+    assert_eq!(kept.get("new.example.com", "/").await?.status, 404);
     up.stop()
 }
 

@@ -55,11 +55,15 @@ async fn object(State(api): State<Api>, Extension(Tenant(namespace)): Caller, ur
     if let Some(denied) = unless_own(&namespace, Some(&object.key().namespace)) {
         return denied;
     }
+    let contested = api.contested_hosts(&object).await;
     let error = api.watches.exclusion(&namespace).or(api.watch_error());
     blocking(move || {
         let status = &api.status;
         match status.report.read(|report| report.why(&object, error, &status.fleets, status.report.now_us())) {
-            Some(why) => json(StatusCode::OK, &restrict::why(why, &namespace)),
+            Some(mut why) => {
+                why.object.events.extend(contested);
+                json(StatusCode::OK, &restrict::why(why, &namespace))
+            }
             None => not_found(&object, &status.similar(&object, Some(&namespace)), "routes"),
         }
     })

@@ -21,11 +21,6 @@ impl Worker {
                 self.restore_owner_table(&table);
                 let _ = reply.send(());
             }
-            Command::RestoreBackup(backup, reply) => {
-                let rows = self.translator.engine().rows_to_restore(&backup);
-                self.restore_owner_table(&rows);
-                let _ = reply.send(());
-            }
             Command::OwnerTable(reply) => drop(reply.send(self.translator.cluster().owner_table().clone())),
             Command::RestoreState(state, reply) => {
                 self.restore_state(state);
@@ -40,6 +35,7 @@ impl Worker {
                 drop(reply.send((self.translator.cluster().clone(), self.translator.engine().translation())));
             }
             Command::HostOwners(reply) => drop(reply.send(self.translator.engine().hosts())),
+            Command::ContestedHosts(id, reply) => drop(reply.send(self.translator.engine().contested_hosts(&id))),
             Command::LookUp(references, _permit, reply) => {
                 // The lookup only reads, so a panic on a tenant's request leaves the engine intact.
                 let look_up = AssertUnwindSafe(|| references.look_up(self.translator.engine()));
@@ -66,7 +62,11 @@ impl Worker {
     /// Applies what a leader has stored. Before the first publication, it becomes part of that.
     pub(crate) fn restore_state(&mut self, state: Option<StoredState>) {
         if let Some(state) = &state {
-            self.translator.restore_fleet_shares(&state.shares);
+            let delta = self.translator.restore_fleet_shares(&state.shares);
+            if !delta.is_empty() {
+                self.publisher.publish(delta);
+                super::status_inputs::report_budgets(&self.publisher, self.translator.engine());
+            }
         }
 
         let unconfirmed = state.as_ref().map(|state| state.definitions.kinds.clone()).unwrap_or_default();

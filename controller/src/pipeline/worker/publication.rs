@@ -1,5 +1,6 @@
 //! Translates one step of changes, and makes the result the desired state of the fleets.
 
+use k8s_openapi::jiff::Timestamp;
 use translate::{Change, OwnerTable};
 
 use super::{Worker, status_inputs};
@@ -26,7 +27,7 @@ impl Worker {
         self.safeguards.prepare(self.clock.now_ms(), &mut changes, self.translator.engine());
         changes.append(&mut self.pending.internal);
 
-        let has_work = !changes.is_empty() || !self.has_published || self.has_expired_kept_certificate();
+        let has_work = !changes.is_empty() || !self.has_published || self.has_expired_state();
         let reloaded = if has_work { self.translate(changes, seen, &mut recorder) } else { None };
 
         self.safeguards.published(self.translator.engine());
@@ -66,6 +67,7 @@ impl Worker {
 
         // The rest comes last, so that it does not delay the push.
         status_inputs::report_budgets(&self.publisher, self.translator.engine());
+        self.report_owner_changes();
         let references = self.translator.take_changed_references();
         let reloaded = self.source.review_data(self.translator.engine(), &changed, references);
         self.status_inputs.update(&self.publisher, self.translator.cluster(), changed);
@@ -88,6 +90,14 @@ impl Worker {
             self.publisher.publish(delta);
         }
         self.announce_owner_table();
+        self.report_owner_changes();
+    }
+
+    fn report_owner_changes(&mut self) {
+        let changes = self.translator.take_owner_changes();
+        if !changes.is_empty() {
+            self.publisher.report.update(|report| report.owners_changed(changes, Timestamp::now().as_second()));
+        }
     }
 
     fn announce_owner_table(&self) {

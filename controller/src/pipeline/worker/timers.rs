@@ -43,25 +43,27 @@ impl Worker {
         self.publish_at().is_some_and(|at| at <= Instant::now())
     }
 
-    /// Returns when to publish even without changes, for a rollout, a kept class or a certificate that expires.
+    /// Returns when to publish even without changes, for a rollout, a kept class or something that expires.
     fn publish_at(&self) -> Option<Instant> {
         if !self.has_published {
             return None;
         }
 
         let step = self.safeguards.next_step_ms().map(|ms| self.clock.instant(ms));
-        let expiry = self.kept_certificate_expires_in().and_then(|left| Instant::now().checked_add(left));
+        let expiry = self.next_expiry_in().and_then(|left| Instant::now().checked_add(left));
         step.into_iter().chain(expiry).min()
     }
 
-    pub(super) fn has_expired_kept_certificate(&self) -> bool {
-        self.kept_certificate_expires_in() == Some(Duration::ZERO)
+    pub(super) fn has_expired_state(&self) -> bool {
+        self.next_expiry_in() == Some(Duration::ZERO)
     }
 
-    fn kept_certificate_expires_in(&self) -> Option<Duration> {
-        let valid_until = self.translator.cluster().kept_certificates.valid_until()?;
+    /// Returns the time until a kept certificate expires or the reservation of a host ends.
+    fn next_expiry_in(&self) -> Option<Duration> {
         // A certificate is still valid during its last second (RFC 5280, section 4.1.2.5).
-        let seconds = valid_until + 1 - Timestamp::now().as_second();
+        let certificate = self.translator.cluster().kept_certificates.valid_until().map(|last| last + 1);
+        let reservation = self.translator.engine().next_reservation_end().map(i64::from);
+        let seconds = certificate.into_iter().chain(reservation).min()? - Timestamp::now().as_second();
         Some(Duration::from_secs(seconds.try_into().unwrap_or(0)))
     }
 }

@@ -37,8 +37,8 @@ pub struct RouteAction {
     /// Returns 403 on plain HTTP, which cannot carry a client certificate, unless `toHttps` redirects.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls_only: bool,
-    /// Whether other namespaces may add routes to the host. Any of them could then respond in place of an
-    /// authentication service, so the route denies the proxies' requests for authentication and keys.
+    /// Whether the route denies all requests for authentication and keys, because it is a default backend or other
+    /// namespaces may add routes to its host. It could otherwise respond in place of an authentication service.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shared_host: bool,
     /// Access log and tracing options.

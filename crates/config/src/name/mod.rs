@@ -249,6 +249,10 @@ pub struct PolicyName {
 impl PolicyName {
     /// The variant of a RoutePolicy.
     pub const ROUTE_POLICY: &str = "RoutePolicy";
+    /// The variant of a fleet's `globalAuth`.
+    pub const GLOBAL_AUTH: &str = "fleet-auth";
+    /// The variant that carries a fleet's [`crate::AssignedHosts`].
+    pub const ASSIGNED_HOSTS: &str = "fleet-assignments";
 }
 
 /// Names the response to an ACME challenge: `domain/token/owner`.

@@ -1,13 +1,17 @@
 //! Runs the checks of a route and its policies, in order.
 
+mod identity_headers;
+
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use config::limits::RULES_MAX;
 use config::{AuthExemption, LimitKey, PolicyName, RouteAction, ToHttps};
-use http::header::AUTHORIZATION;
-use http::{HeaderMap, HeaderValue};
+use http::HeaderMap;
 
-use super::{EarlyResponse, Policy};
+use self::identity_headers::DeferredRules;
+pub use self::identity_headers::{without_headers, without_password};
+use super::{EarlyResponse, Policy, Responder};
 use crate::subrequest::{self, Purpose, Subrequest};
 use crate::{Access, Destination, Networks, RequestInfo, cors, redirect};
 
@@ -24,10 +28,12 @@ pub enum Check {
     Limits(usize),
     /// Responds to a CORS preflight.
     Preflight,
-    /// The rules of a policy.
+    /// The rules of a policy, up to the first that tests an identity header.
     Rules(usize),
     /// The allow list and the authentication of a policy.
     Access(usize),
+    /// The remaining rules of any policy that have waited for the identity headers of this one.
+    DeferredRules(usize),
     /// The limits of a policy if they [count only the requests that it admits](LimitKey::applies_after_access).
     LimitsAfterAccess(usize),
 }
@@ -40,6 +46,8 @@ pub enum Pending {
     /// The [authentication methods](config::PolicyBody::authentication) must pass. One of them is enough if the
     /// policy [has alternatives](Policy::has_alternatives).
     Credentials(usize),
+    /// [`RouteChecks::check_deferred_rules`] must pass.
+    DeferredRules(usize),
 }
 
 /// A routed request.
@@ -51,6 +59,8 @@ pub struct CheckedRequest<'a> {
     pub tls: bool,
     /// The subrequests that led to this request.
     pub subrequests: &'a [Subrequest],
+    /// The route as a responder to authentication requests, unless the configuration has no namespaces to tell apart.
+    pub responder: Option<Responder<'a>>,
     /// The clients that the listener blocks.
     pub blocked: &'a Networks,
     /// The length of the body in bytes, if it is declared.
@@ -61,6 +71,16 @@ impl CheckedRequest<'_> {
     /// Returns the client, and the clients of the subrequests. Each must pass the address checks.
     pub fn clients(&self) -> impl Iterator<Item = IpAddr> {
         std::iter::once(self.info.client).chain(self.subrequests.iter().map(|subrequest| subrequest.client))
+    }
+
+    /// Runs `check` for each client, and returns the result if it is the same for all. Anyone can name a client in
+    /// `CDN-Loop`, so the response for another client must not be revealed.
+    fn check_clients(&self, check: impl Fn(IpAddr) -> Result<(), EarlyResponse>) -> Result<(), EarlyResponse> {
+        let result = check(self.info.client);
+        if self.subrequests.iter().any(|subrequest| check(subrequest.client) != result) {
+            return Err(EarlyResponse::RuleForSubrequest);
+        }
+        result
     }
 }
 
@@ -75,20 +95,24 @@ pub struct RouteChecks<P> {
     policies: Option<Box<[Arc<Policy<P>>]>>,
     /// Each with the index of its policy.
     auth_exemptions: Box<[(usize, AuthExemption)]>,
+    deferred_rules: Box<[DeferredRules]>,
 }
 
 impl<P> RouteChecks<P> {
     /// Builds the checks. `live` returns a policy if it is live; otherwise the route fails closed.
     pub fn new(route: &RouteAction, live: impl FnMut(&PolicyName) -> Option<Arc<Policy<P>>>) -> RouteChecks<P> {
         let exemption = |(at, name)| Some((at, route.auth_exemption(name)?));
-        RouteChecks {
+        let mut checks = RouteChecks {
             to_https: route.to_https.clone(),
             tls_only: route.tls_only,
             shared_host: route.shared_host,
             destination: Destination::of(&route.action),
             policies: route.policies.iter().map(live).collect(),
             auth_exemptions: route.policies.iter().enumerate().filter_map(exemption).collect(),
-        }
+            deferred_rules: Box::default(),
+        };
+        checks.deferred_rules = (0..checks.policies().len()).filter_map(|at| checks.find_deferred_rules(at)).collect();
+        checks
     }
 
     /// Returns whether all policies are live.
@@ -130,11 +154,13 @@ impl<P> RouteChecks<P> {
     /// credentials, so it comes before authentication.
     pub fn order(&self) -> impl Iterator<Item = Check> + use<P> {
         let policies = 0..self.policies().len();
+        let in_turn =
+            |at| [Check::Rules(at), Check::Access(at), Check::DeferredRules(at), Check::LimitsAfterAccess(at)];
         std::iter::once(Check::Route)
             .chain(policies.clone().map(Check::DenyList))
             .chain(policies.clone().map(Check::Limits))
             .chain([Check::Preflight])
-            .chain(policies.flat_map(|at| [Check::Rules(at), Check::Access(at), Check::LimitsAfterAccess(at)]))
+            .chain(policies.flat_map(in_turn))
     }
 
     /// Runs one check from [`RouteChecks::order`], and returns what is left to the caller.
@@ -163,6 +189,11 @@ impl<P> RouteChecks<P> {
             Check::Preflight => self.check_preflight(request)?,
             Check::Rules(at) => self.check_rules(at, request)?,
             Check::Access(at) => return self.check_access(at, request),
+            Check::DeferredRules(at) => {
+                if self.deferred_rules.iter().any(|rules| rules.after == at) {
+                    return Ok(Some(Pending::DeferredRules(at)));
+                }
+            }
         }
         Ok(None)
     }
@@ -171,7 +202,10 @@ impl<P> RouteChecks<P> {
         if request.subrequests.len() > subrequest::DEPTH_MAX {
             return Err(EarlyResponse::Loop);
         }
-        if self.shared_host && request.subrequests.last().is_some_and(|last| last.purpose == Purpose::Authentication) {
+        if let Some(last) = request.subrequests.last()
+            && last.purpose == Purpose::Authentication
+            && !self.may_answer(last.sender.as_deref(), request)
+        {
             return Err(EarlyResponse::SharedHost);
         }
 
@@ -196,6 +230,15 @@ impl<P> RouteChecks<P> {
         Ok(())
     }
 
+    /// Returns whether the route may answer a request for authentication. One without a `sender` is from a proxy of the
+    /// previous release, which must keep working during an upgrade.
+    fn may_answer(&self, sender: Option<&str>, request: &CheckedRequest<'_>) -> bool {
+        let is_trusted = |responder: Responder<'_>| {
+            responder.may_answer(request.info.host, sender.is_some_and(|sender| sender != responder.namespace))
+        };
+        !self.shared_host && request.responder.is_none_or(is_trusted)
+    }
+
     /// Returns the index of the policy whose CORS settings apply, which is the first that has any.
     pub fn cors_policy(&self) -> Option<usize> {
         self.policies().iter().position(|policy| policy.cors().is_some())
@@ -217,12 +260,43 @@ impl<P> RouteChecks<P> {
 
     fn check_rules(&self, at: usize, request: &CheckedRequest<'_>) -> Result<(), EarlyResponse> {
         let policy = &self.policies()[at];
-        if !policy.has_rules() {
+        if policy.rules().is_none() {
             return Ok(());
         }
-        let hidden = self.headers_for_policy(at, request.info.headers);
-        let headers = hidden.as_ref().unwrap_or(request.info.headers);
-        request.clients().try_for_each(|client| policy.check_rules(&RequestInfo { client, headers, ..*request.info }))
+        let deferred = self.deferred_rules.iter().find(|rules| rules.policy == at);
+        let end = deferred.map_or(RULES_MAX, |rules| rules.first());
+
+        // These rules test at most whether the client has sent an identity header. Their variables must not read it.
+        let without_password = self.without_hidden_password(at, request.info.headers);
+        let sent = without_password.as_ref().unwrap_or(request.info.headers);
+        let visible = self.headers_for_policy(at, request.info.headers);
+        let headers = visible.as_ref().unwrap_or(request.info.headers);
+        request.check_clients(|client| {
+            policy.check_rules(0..end, &RequestInfo { client, headers, ..*request.info }, |_| sent)
+        })
+    }
+
+    /// Runs the rules of [`Pending::DeferredRules`]. `verified` is the result of [`RouteChecks::headers_after_policy`],
+    /// with the identity headers that have been set so far.
+    ///
+    /// # Errors
+    /// The error is the response.
+    pub fn check_deferred_rules(
+        &self,
+        after: usize,
+        request: &CheckedRequest<'_>,
+        verified: &HeaderMap,
+    ) -> Result<(), EarlyResponse> {
+        for rules in self.deferred_rules.iter().filter(|rules| rules.after == after) {
+            let without_password = self.without_hidden_password(rules.policy, request.info.headers);
+            let sent = without_password.as_ref().unwrap_or(request.info.headers);
+            let headers_of = |rule| if rules.tests_verified_value(rule) { verified } else { sent };
+            request.check_clients(|client| {
+                let info = RequestInfo { client, headers: verified, ..*request.info };
+                self.policies()[rules.policy].check_rules(rules.first()..RULES_MAX, &info, headers_of)
+            })?;
+        }
+        Ok(())
     }
 
     fn check_access(&self, at: usize, request: &CheckedRequest<'_>) -> Result<Option<Pending>, EarlyResponse> {
@@ -239,20 +313,10 @@ impl<P> RouteChecks<P> {
         Ok(Some(Pending::Credentials(at)))
     }
 
-    /// Returns the headers that the rules and the authentication service of a policy may see, or `None` for all.
-    pub fn headers_for_policy(&self, at: usize, headers: &HeaderMap) -> Option<HeaderMap> {
-        let reader = &self.policies()[at].name().namespace;
-        let mut earlier = self.policies()[..at].iter();
-        if earlier.any(|owner| owner.hides_password() && owner.name().namespace != *reader) {
-            return without_password(headers);
-        }
-        None
-    }
-
     /// Returns whether a TCP stream or UDP flow is admitted. A policy with authentication or rules admits none.
     pub fn admits_stream(&self, client: IpAddr) -> bool {
         let admits = |policy: &Arc<Policy<P>>| {
-            !policy.has_rules() && !policy.has_authentication() && policy.admits_address(client)
+            policy.rules().is_none() && !policy.has_authentication() && policy.admits_address(client)
         };
         self.is_live() && self.policies().iter().all(admits)
     }
@@ -265,7 +329,8 @@ impl<P> RouteChecks<P> {
         let admits = |(at, policy): (usize, &Arc<Policy<P>>)| {
             let is_authorized =
                 !self.authenticates(at, info) || authorized_by.iter().any(|name| **name == *policy.name());
-            is_authorized && policy.admits_address(info.client) && policy.check_rules(info).is_ok()
+            let passes_rules = || policy.check_rules(0..RULES_MAX, info, |_| info.headers).is_ok();
+            is_authorized && policy.admits_address(info.client) && passes_rules()
         };
         self.is_live() && self.policies().iter().enumerate().all(admits)
     }
@@ -299,15 +364,4 @@ impl<P> RouteChecks<P> {
 /// Returns whether limits with this key count only the requests that their policy admits.
 fn counts_after_access(key: Option<&LimitKey>) -> bool {
     key.is_some_and(LimitKey::applies_after_access)
-}
-
-/// Returns the headers without `Authorization`, or `None` if they have no Basic credentials.
-pub fn without_password(headers: &HeaderMap) -> Option<HeaderMap> {
-    let is_basic = |value: &HeaderValue| value.as_bytes().get(..5).is_some_and(|it| it.eq_ignore_ascii_case(b"basic"));
-    if !headers.get_all(AUTHORIZATION).iter().any(is_basic) {
-        return None;
-    }
-    let mut headers = headers.clone();
-    headers.remove(AUTHORIZATION);
-    Some(headers)
 }

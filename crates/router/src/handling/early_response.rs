@@ -36,7 +36,10 @@ pub enum EarlyResponse {
     RouteNotLive,
     #[error("a loop of subrequests; check the authentication and mirror URLs")]
     Loop,
-    #[error("an authentication or key URL names a host that namespaces share; assign it in tenancy.domains")]
+    #[error(
+        "the route may not answer this request for authentication or keys; give the login a route with its hostname, \
+         and assign that host in tenancy.domains"
+    )]
     SharedHost,
     #[error("the route redirects to HTTPS")]
     ToHttps { status: u16, location: String },
@@ -56,6 +59,8 @@ pub enum EarlyResponse {
     Rule(Box<RuleResponse>),
     #[error("the path is ambiguous and could bypass a rule")]
     AmbiguousRule,
+    #[error("the rules treat the client differently from one that CDN-Loop names")]
+    RuleForSubrequest,
     #[error("the path has too many interpretations to authorize")]
     TooManyInterpretations,
     #[error("the body exceeds the {0} bytes that the authorization service accepts")]
@@ -97,6 +102,7 @@ impl EarlyResponse {
             | EarlyResponse::OverBudget(_) => StatusCode::BAD_REQUEST,
             EarlyResponse::TlsOnly
             | EarlyResponse::Blocked
+            | EarlyResponse::RuleForSubrequest
             | EarlyResponse::OnDenyList
             | EarlyResponse::NotOnAllowList => StatusCode::FORBIDDEN,
             EarlyResponse::NoHost | EarlyResponse::NoRoute => StatusCode::NOT_FOUND,
@@ -116,7 +122,7 @@ impl EarlyResponse {
             EarlyResponse::HealthCheck => Reason::HealthCheck,
             EarlyResponse::Preflight => Reason::Preflight,
             EarlyResponse::ToHttps { .. } => Reason::Redirect,
-            EarlyResponse::Rule(_) | EarlyResponse::AmbiguousRule => Reason::Rule,
+            EarlyResponse::Rule(_) | EarlyResponse::AmbiguousRule | EarlyResponse::RuleForSubrequest => Reason::Rule,
             EarlyResponse::LowercaseMethod | EarlyResponse::InvalidPath(_) | EarlyResponse::AmbiguousRoute => {
                 Reason::BadRequest
             }

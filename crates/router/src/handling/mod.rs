@@ -12,9 +12,11 @@ mod early_response;
 mod lookup;
 mod policy;
 mod reason;
+mod responder;
 
-pub use checks::{Check, CheckedRequest, Pending, RouteChecks, without_password};
+pub use checks::{Check, CheckedRequest, Pending, RouteChecks, without_headers, without_password};
 pub use early_response::{EarlyResponse, RuleResponse};
 pub use lookup::{Environment, HostSettings, IncomingRequest, MatchedRoute, find_route};
 pub use policy::Policy;
 pub use reason::Reason;
+pub use responder::Responder;

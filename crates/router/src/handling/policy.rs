@@ -1,9 +1,12 @@
 //! Compiles the checks of a policy that need no state.
 
 use std::net::IpAddr;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use config::{Cors, Limits, PolicyBody, PolicyName, Satisfy};
+use config::text::changeable_header;
+use config::{Authentication, Cors, Limits, PolicyBody, PolicyName, Satisfy};
+use http::{HeaderMap, HeaderName};
 
 use super::{EarlyResponse, RuleResponse};
 use crate::{AccessRules, MatchError, Networks, RequestInfo, Rules, paths_to_authorize};
@@ -16,6 +19,7 @@ pub struct Policy<P> {
     allow: Option<Networks>,
     cors: Option<Box<Cors>>,
     rules: Option<Rules>,
+    identity_headers: Box<[HeaderName]>,
     /// `None` if the policy admits every request.
     access_rules: Option<Arc<AccessRules>>,
     /// The same for exempt routes. Few policies have any.
@@ -28,7 +32,7 @@ impl<P> Policy<P> {
     /// Compiles a policy.
     ///
     /// # Errors
-    /// Fails if a rule is invalid.
+    /// Fails if a rule or the name of an identity header is invalid.
     pub fn new(name: &PolicyName, body: &PolicyBody, payload: P) -> Result<Policy<P>, String> {
         let rules = if body.rules.is_empty() { None } else { Some(Rules::new(&body.rules)?) };
         Ok(Policy {
@@ -37,6 +41,7 @@ impl<P> Policy<P> {
             allow: body.allow.as_deref().map(Networks::new),
             cors: body.cors.clone().map(Box::new),
             rules,
+            identity_headers: identity_headers(body)?,
             access_rules: AccessRules::of(name, body),
             access_rules_if_exempt: OnceLock::new(),
             payload,
@@ -70,8 +75,12 @@ impl<P> Policy<P> {
         self.body()?.limits.as_ref()
     }
 
-    pub(super) fn has_rules(&self) -> bool {
-        self.rules.is_some()
+    pub(super) fn rules(&self) -> Option<&Rules> {
+        self.rules.as_ref()
+    }
+
+    pub(super) fn identity_headers(&self) -> &[HeaderName] {
+        &self.identity_headers
     }
 
     pub(super) fn has_authentication(&self) -> bool {
@@ -103,10 +112,16 @@ impl<P> Policy<P> {
         self.name.variant == PolicyName::ROUTE_POLICY && self.body().is_some_and(|body| body.basic.is_some())
     }
 
-    /// Returns the response of the first rule that matches as an error.
-    pub(super) fn check_rules(&self, info: &RequestInfo<'_>) -> Result<(), EarlyResponse> {
+    /// Returns the response of the first rule in `range` that matches as an error. Conditions read the headers from
+    /// `headers_of`, and variables those of `info`.
+    pub(super) fn check_rules<'h>(
+        &self,
+        range: Range<usize>,
+        info: &RequestInfo<'_>,
+        headers_of: impl Fn(usize) -> &'h HeaderMap,
+    ) -> Result<(), EarlyResponse> {
         let (Some(rules), Some(body)) = (&self.rules, self.body()) else { return Ok(()) };
-        let index = match rules.find(info) {
+        let index = match rules.find(range, info, headers_of) {
             Ok(Some(index)) => index,
             Ok(None) => return Ok(()),
             Err(MatchError::Ambiguous) => return Err(EarlyResponse::AmbiguousRule),
@@ -142,4 +157,21 @@ impl<P> Policy<P> {
         }
         Ok(())
     }
+}
+
+/// Returns the headers that tell the backend who the client is.
+fn identity_headers(body: &PolicyBody) -> Result<Box<[HeaderName]>, String> {
+    let mut names = Vec::new();
+    for method in body.authentication() {
+        match method {
+            Authentication::Basic(_) => {}
+            Authentication::Jwt(jwt) => names.extend(jwt.claim_headers.iter().map(|(_, header)| header)),
+            Authentication::Oidc(oidc) => names.extend(oidc.claim_headers.iter().map(|(_, header)| header)),
+            Authentication::External(external) => {
+                names.extend(external.response_headers.iter().filter(|name| changeable_header(name).is_ok()));
+            }
+        }
+    }
+    let parse = |name: &String| HeaderName::try_from(name).map_err(|_| format!("{name:?} is not a valid header name"));
+    names.into_iter().map(parse).collect()
 }

@@ -79,7 +79,7 @@ reasons! {
     OidcError = "oidc_error",
     /// Subrequests lead back to the proxy.
     Loop = "loop",
-    /// A request for authentication or keys is for a host that namespaces share.
+    /// A request for authentication or keys has reached a route that may not answer it.
     SharedHost = "shared_host",
     /// The host, the route or one of its policies is refused or could not be loaded.
     NotLive = "not_live",

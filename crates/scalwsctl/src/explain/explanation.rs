@@ -117,6 +117,8 @@ pub enum Need {
     Subject,
     /// The client is within its limits at this proxy.
     WithinLimits,
+    /// No rule matches the identity that authentication has verified.
+    NoMatchingRule,
     /// Valid basic authentication credentials.
     Password,
     /// A valid bearer token.

@@ -18,7 +18,9 @@ use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
 use router::Reason;
 use router::subrequest::Subrequest;
-use router::{CheckedRequest, EarlyResponse, Hop, MatchBudget, Networks, RequestInfo, TrustedProxies, redirect};
+use router::{
+    CheckedRequest, EarlyResponse, Hop, MatchBudget, Networks, RequestInfo, Responder, TrustedProxies, redirect,
+};
 
 pub use explanation::{Branch, Condition, Explanation, Need, Outcome, Stage, Step};
 pub use resources::Resources;
@@ -130,10 +132,12 @@ impl<'a> Explainer<'a> {
         };
         let blocked = &std::mem::take(&mut self.blocked);
         let subrequests = &Subrequest::chain(headers);
+        let assigned = self.resources.assigned_hosts();
         let request = CheckedRequest {
             info: &info,
             tls: self.request.tls,
             subrequests,
+            responder: assigned.as_ref().map(|assigned| Responder::of(assigned, matched.found.fragment)),
             blocked,
             body_length: self.request.body_length(),
         };

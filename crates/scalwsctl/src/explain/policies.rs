@@ -29,7 +29,7 @@ impl<'a> Explainer<'a> {
             let result = checks.run(check, request);
             match check {
                 Check::Route if result.is_ok() => self.list(policies),
-                Check::Route | Check::Limits(_) | Check::LimitsAfterAccess(_) => {}
+                Check::Route | Check::Limits(_) | Check::DeferredRules(_) | Check::LimitsAfterAccess(_) => {}
                 Check::DenyList(at) => self.deny_list(policies[at], info.client),
                 Check::Preflight => self.cors(checks.cors_policy().map(|at| policies[at]), info),
                 Check::Rules(at) => self.rules(policies[at], result.as_ref().err()),
@@ -48,6 +48,7 @@ impl<'a> Explainer<'a> {
                 Ok(Some(Pending::Credentials(at))) => {
                     self.credentials(policies[at], checks.policies()[at].has_alternatives(), info)?;
                 }
+                Ok(Some(Pending::DeferredRules(at))) => self.deferred_rules(policies[at]),
                 Err(EarlyResponse::OnDenyList) => return Err(forbidden(format!("{} is on a deny list", info.client))),
                 Err(EarlyResponse::NotOnAllowList) => {
                     return Err(forbidden(format!("{} is not on an allow list", info.client)));
@@ -156,6 +157,14 @@ impl<'a> Explainer<'a> {
             None => format!("no CORS headers, because Origin is not one of {}", rule.origins.join(", ")),
         };
         self.record(Stage::Policy, "CORS", origin, detail);
+    }
+
+    /// Only the proxy learns the values of the identity headers.
+    fn deferred_rules(&mut self, Policy { origin, .. }: Policy<'_>) {
+        let detail = "a rule tests an identity header, so it and the rules after it run here, with the verified value";
+        self.record(Stage::Policy, "rules", origin, detail);
+        let otherwise = Outcome::response(Reason::Rule, 403, "a rule matches and chooses the response");
+        self.conditions.push(Condition { any_of: vec![Need::NoMatchingRule], otherwise });
     }
 
     fn rules(&mut self, Policy { origin, body }: Policy<'_>, early: Option<&EarlyResponse>) {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use config::{
-    Body, Domain, HostBody, Kind, ListenerProtocol, Loaded, MemberSource, Name, ObjectRef, PolicyBody, PolicyName,
-    ResourceId, RouteAction, State, TypedName,
+    AssignedHosts, Body, Domain, HostBody, Kind, ListenerProtocol, Loaded, MemberSource, Name, ObjectRef, PolicyBody,
+    PolicyName, ResourceId, RouteAction, State, TypedName,
 };
 use router::{Access, Change, Fragment, RouteChecks};
 use status::Excerpt;
@@ -122,6 +122,17 @@ impl Resources {
     pub(crate) fn policy(&self, name: &PolicyName) -> Option<&PolicyBody> {
         let (_, Ok(Body::Policy(body))) = self.get(Kind::Policy, name) else { return None };
         Some(body)
+    }
+
+    pub(super) fn assigned_hosts(&self) -> Option<AssignedHosts> {
+        self.all().find_map(|loaded| match (&loaded.name, &loaded.state) {
+            (TypedName::Policy(name), State::Live(Body::Policy(body)))
+                if name.variant == PolicyName::ASSIGNED_HOSTS =>
+            {
+                Some(AssignedHosts::from_policy(body))
+            }
+            _ => None,
+        })
     }
 
     /// Compiles the checks of a route. Its policies have the same indexes as `route.policies`.

@@ -31,6 +31,7 @@ const NOT_SERVED: &[&str] = &[
     reasons::TLS_MODE_CONFLICT,
     reasons::BUDGET_EXCEEDED,
     reasons::EXTERNAL_NAME_REFUSED,
+    reasons::AUTH_HOST_SHARED,
 ];
 /// Warnings for problems that also exist under ingress-nginx.
 const BROKEN_BEFORE: &[&str] = &[reasons::SERVICE_NOT_FOUND, reasons::PORT_NOT_FOUND, reasons::SECRET_MISSING];

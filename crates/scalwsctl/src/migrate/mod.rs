@@ -19,6 +19,7 @@ mod grants;
 mod ingress;
 mod inventory;
 mod keys;
+mod login_hosts;
 mod metric_users;
 mod nginx;
 mod nginx_chart;
@@ -116,6 +117,7 @@ fn convert(inventory: &Inventory, nginx: &Nginx, arguments: &MigrateArguments, o
     decisions::allow_external_names(inventory, nginx, &mut plan);
     decisions::allow_login_services(inventory, nginx, &mut plan);
     decisions::allow_global_auth_opt_out(inventory, nginx, &mut plan);
+    login_hosts::assign(inventory, nginx, &mut plan);
     // The manifests of an application have no installation. Values for one that is partly unknown may expose it.
     let has_installation = arguments.cluster || nginx.workload.is_some() || nginx.config_map.is_some();
     if has_installation && (arguments.write.is_some() || arguments.print_values || overrides.is_some()) {

@@ -39,6 +39,8 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
                     host: &host,
                     fragment: found.fragment.name(),
                     route: scalwsd::snapshot::route::id(&found),
+                    responder: None,
+                    has_http2_backend: false,
                     rewrites_path: false,
                     login_cookies: None,
                     charge: &charge,

@@ -122,8 +122,8 @@ impl Forward {
         self.options.as_deref().unwrap_or(&DEFAULT)
     }
 
-    /// Returns the error pages for a request that these `subrequests` have led to. An authentication subrequest gets
-    /// none, because a 200 from the error backend would admit its client (CVE-2026-24513).
+    /// Returns the error pages whose backend may respond to a request that these `subrequests` have led to. It never
+    /// responds to an authentication subrequest, because its 200 would admit the client (CVE-2026-24513).
     pub(super) fn error_pages(&self, subrequests: &[Subrequest]) -> Option<&ErrorPages> {
         let pages = self.options.as_ref()?.error_pages.as_deref()?;
         subrequests.iter().all(|subrequest| subrequest.purpose != Purpose::Authentication).then_some(pages)

@@ -105,11 +105,11 @@ impl ErrorPages {
         Some(request)
     }
 
-    /// Discards an upstream response and returns the error page for its status.
+    /// Discards an upstream response and returns the error page for its status, or a plain response without a `request`.
     pub(super) async fn replace(
         &self,
         upstream: UpstreamResponse,
-        request: Request<Bytes>,
+        request: Option<Box<Request<Bytes>>>,
         mut record: Box<RequestRecord>,
         charge: &Charge,
     ) -> Response<ResponseBody> {
@@ -125,7 +125,10 @@ impl ErrorPages {
         }
 
         record.explain(format!("upstream status {} was replaced with an error page", status.as_u16()));
-        let mut response = self.page(Reason::ErrorPage, status, request, record, charge).await;
+        let mut response = match request {
+            Some(request) => self.page(Reason::ErrorPage, status, *request, record, charge).await,
+            None => local_response(record, Reason::ErrorPage, status),
+        };
 
         // Clients need the challenge to authenticate (RFC 9110 section 11.6.1).
         for challenge in challenges {

@@ -8,12 +8,11 @@ use http::header::HOST;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Request};
 use router::RequestInfo;
-use router::subrequest::Purpose;
 use tokio::sync::Semaphore;
 
 use crate::budget;
 use crate::protocol::body::RequestBody;
-use crate::protocol::headers::subrequest;
+use crate::protocol::headers::subrequest::{self, Subrequest};
 use crate::protocol::headers::{RequestSource, as_host};
 use crate::upstream::Pool;
 
@@ -35,6 +34,7 @@ pub(super) struct MirrorRequest<'a> {
     target: Option<PathAndQuery>,
     /// The headers that differ from the original request.
     headers: HeaderMap,
+    mark: Subrequest,
 }
 
 impl Mirror {
@@ -45,7 +45,8 @@ impl Mirror {
     /// Returns `None` if the request is not sampled or is a looped copy, or if the mirror request would be invalid.
     pub(super) fn prepare(&self, info: &RequestInfo<'_>, source: &RequestSource<'_>) -> Option<MirrorRequest<'_>> {
         let is_sampled = self.config.fraction.is_none_or(|(part, whole)| rand::random_range(0..whole.max(1)) < part);
-        if !is_sampled || source.subrequests.iter().any(subrequest::is_from_this_process) {
+        let mark = subrequest::for_mirror(source.client, &self.pool.account.namespace);
+        if !is_sampled || source.subrequests.iter().any(|earlier| earlier.process == mark.process) {
             return None;
         }
         let mut headers = source.client_headers(info.headers);
@@ -53,7 +54,7 @@ impl Mirror {
             headers.insert(HOST, as_host(info.text(host))?);
         }
         let target = self.config.target.as_ref().map(|target| info.target(target).try_into()).transpose().ok()?;
-        Some(MirrorRequest { mirror: self, target, headers })
+        Some(MirrorRequest { mirror: self, target, headers, mark })
     }
 }
 
@@ -65,7 +66,7 @@ impl MirrorRequest<'_> {
         *copy.uri_mut() = self.target.map_or_else(|| original.uri().clone(), Into::into);
         *copy.headers_mut() = original.headers().clone();
         copy.headers_mut().extend(self.headers);
-        source.mark_subrequest(copy.headers_mut(), Purpose::Mirror);
+        subrequest::mark(copy.headers_mut(), source.subrequests, &self.mark);
         let pool = Arc::clone(&self.mirror.pool);
         let slots = Arc::clone(&self.mirror.slots);
         let start = move |body| drop(budget::spawn(send(pool, slots, copy.map(|()| body))));

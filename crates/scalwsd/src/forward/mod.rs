@@ -38,6 +38,7 @@ pub use action::Forward;
 use action::ShareChanges;
 use destination::Destination;
 pub(crate) use destination::Shares;
+pub(crate) use local_response::is_local_error;
 pub use local_response::{denied, fixed_response, local_response};
 use response_rewrite::Replacements;
 use upgrade::UpgradeRequest;
@@ -126,15 +127,17 @@ impl<'a> ForwardContext<'a> {
 
         // An error page would need another connection.
         let page = if self.charge.is_evicted() { None } else { plan.page.take() };
-        let pages = self.forward.options().error_pages.as_ref().zip(page);
+        let pages = self.forward.options().error_pages.as_deref();
 
         let error = match result {
             Ok(mut upstream) => {
                 upstream.charge_to(self.charge);
-                if let Some((pages, request)) = pages
+                // Without a page the body is still dropped, because any client can pose as an authentication subrequest.
+                if let Some(pages) = pages
                     && pages.intercepts(upstream.response.status())
+                    && !plan.destination.is_fallback
                 {
-                    return Either::Right(pages.replace(upstream, *request, record, self.charge).boxed());
+                    return Either::Right(pages.replace(upstream, page, record, self.charge).boxed());
                 }
                 return Either::Left(ready(self.respond(upstream, plan, record)));
             }
@@ -152,7 +155,7 @@ impl<'a> ForwardContext<'a> {
             response
         };
 
-        if let Some((pages, request)) = pages
+        if let Some((pages, request)) = pages.zip(page)
             && pages.has(status)
         {
             let page = pages.page(error.reason(), status, *request, record, self.charge);
@@ -224,6 +227,10 @@ impl<'a> ForwardContext<'a> {
         // A request that declares too large a body is not mirrored either.
         if request.body().size_hint().lower() > forward.body_bytes {
             return Err(BodyError::TooLarge.into());
+        }
+        // A copy would keep the head of a request that is refused afterwards.
+        if !copies.is_empty() && !self.charge.admits_head(self.head_memory(request, plan)) {
+            return Err(SendError::evicted());
         }
         for copy in copies {
             copy.send_after(request, source);
@@ -339,7 +346,7 @@ impl<'a> ForwardContext<'a> {
         let heads = copies * headers::request_memory(request.uri(), request.headers());
 
         // A step of the budget is one expanded byte.
-        heads + self.evaluation.memory() + self.budget.used() as u64
+        heads + self.evaluation.auth_memory() + self.budget.used() as u64
     }
 
     /// Returns the PROXY protocol header with which a connection for this request starts, if any.

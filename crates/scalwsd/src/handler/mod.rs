@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use http::request::Parts;
-use http::{Response, StatusCode};
+use http::{Response, StatusCode, Version};
 use router::{EarlyResponse, Hop, MatchBudget, Reason, RequestInfo};
 use tokio::sync::watch;
 
 use self::routing::{Routed, Unrouted};
-use crate::budget::{Budget, Charge, EVICTED};
-use crate::forward::{denied, grpc};
+use crate::budget::{Budget, Charge, Reservation};
+use crate::forward::{denied, grpc, is_local_error};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Denial, LoginCookies, PolicyEvaluation, PolicyInput, expand_headers};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
@@ -27,6 +27,10 @@ use crate::protocol::validate::{self, Authority, Rejection};
 use crate::snapshot::route::{self, Action};
 use crate::snapshot::{Listener, ListenerOptions, MatchedHost, Snapshot};
 use crate::telemetry::{Metrics, RequestRecord, Telemetry};
+
+/// The most that expanded headers may add to an error of the proxy, or to the response to a request without a route.
+/// The budget does not admit these responses first, and a refusal must not keep the memory that it was refused.
+const UNADMITTED_HEADER_BYTES_MAX: u64 = 64 << 10;
 
 /// The state that all connections share.
 #[derive(Debug)]
@@ -159,6 +163,9 @@ impl Handler {
                 let path = router::normalize(head.uri.path()).unwrap_or_default();
                 let info = source.request_info(head, &path, None, &budget);
                 decoration.expand(&info);
+                if decoration.computed_headers.memory() > UNADMITTED_HEADER_BYTES_MAX {
+                    decoration.omit_expanded();
+                }
                 if let Unrouted::Early(EarlyResponse::LoginPath) = unrouted {
                     let response = Box::pin(respond_to_login(&snapshot, &source, &info, head, charge)).await;
                     return decoration.apply(denied(record, response));
@@ -179,7 +186,7 @@ impl Handler {
         let mut evaluation = PolicyEvaluation::new(&routed.route.checks, &head.headers);
         let computed = {
             let info = source.request_info(head, &routed.path, None, &budget);
-            ComputedHeaders::expand(&info, &evaluation, &mut decoration)
+            ComputedHeaders::expand(&info, &evaluation, &mut decoration, charge)
         };
         source.computed_headers = computed.as_ref().map(|computed| &computed.for_services);
         let compression = routed.route.compression().or(options.compression.as_ref());
@@ -187,15 +194,16 @@ impl Handler {
 
         let mut login_cookies = Vec::new();
         let response = match admit(&routed, &source, head, &mut body, &mut evaluation, &mut record, charge).await {
-            Ok(()) => {
+            Ok(_expanded_memory) => {
                 source.computed_headers = computed.as_ref().map(|computed| &computed.for_backend);
                 action::run(&routed, &source, &evaluation, record, head, body, charge).await
             }
             Err(mut denial) => {
                 login_cookies = denial.take_login_cookies();
-                denied(record, denial)
+                denied(record, denial.or_overloaded(charge))
             }
         };
+        limit_error_headers(&response, &mut decoration, &mut evaluation);
 
         // This applies to every response of a route, including local ones and 101.
         let mut response = decoration.apply(response);
@@ -239,9 +247,11 @@ fn validate_head(head: &Parts, peer: &Peer, framing: Option<Rejection>) -> Resul
 /// The listener's request headers that have variables, expanded for one request.
 struct ComputedHeaders {
     /// Authentication services verify the client's credentials, so their variables see the whole request, except for
-    /// the password of a RoutePolicy.
+    /// what a policy hides from any of them.
     for_services: HeaderEdits,
     for_backend: HeaderEdits,
+    /// Also covers the listener's response headers.
+    _memory: Option<Reservation>,
 }
 
 impl ComputedHeaders {
@@ -250,6 +260,7 @@ impl ComputedHeaders {
         info: &RequestInfo<'_>,
         evaluation: &PolicyEvaluation<'_>,
         decoration: &mut Decoration<'_>,
+        charge: &Charge,
     ) -> Option<Box<Self>> {
         let templates = &decoration.options.computed_request_headers;
         if templates.is_empty() && decoration.options.computed_response_headers.is_empty() {
@@ -263,11 +274,14 @@ impl ComputedHeaders {
         // Nothing is hidden only on a route without authentication, which calls no service.
         let mut for_services = HeaderEdits::default();
         if hidden.is_some() {
-            let hidden = evaluation.without_hidden_password(info.headers);
+            let hidden = evaluation.headers_for_all_services(info.headers);
             let headers = hidden.as_ref().unwrap_or(info.headers);
             for_services = expand_headers(templates, &RequestInfo { headers, ..*info });
         }
-        Some(Box::new(ComputedHeaders { for_services, for_backend: expand_headers(templates, &redacted) }))
+
+        let for_backend = expand_headers(templates, &redacted);
+        let bytes = for_services.memory() + for_backend.memory() + decoration.computed_headers.memory();
+        Some(Box::new(ComputedHeaders { for_services, for_backend, _memory: charge.reserve_head(bytes) }))
     }
 }
 
@@ -293,6 +307,11 @@ impl<'a> Decoration<'a> {
         self.computed_headers = expand_headers(&self.options.computed_response_headers, info);
     }
 
+    /// Frees the expanded headers, as if they had expanded to nothing.
+    fn omit_expanded(&mut self) {
+        self.computed_headers = HeaderEdits::removing(self.computed_headers.names());
+    }
+
     fn apply(&self, response: Response<ResponseBody>) -> Response<ResponseBody> {
         let response = if self.grpc_errors { grpc::convert_errors(response) } else { response };
         let mut response = self.options.decorate(response, self.with_hsts);
@@ -301,7 +320,23 @@ impl<'a> Decoration<'a> {
     }
 }
 
-/// Runs the checks of the route. The error is the response.
+/// Keeps the expanded headers out of an error of the proxy if they are too large.
+fn limit_error_headers(
+    response: &Response<ResponseBody>,
+    decoration: &mut Decoration<'_>,
+    evaluation: &mut PolicyEvaluation<'_>,
+) {
+    if !is_local_error(response) {
+        return;
+    }
+    if decoration.computed_headers.memory() + evaluation.expanded_memory() > UNADMITTED_HEADER_BYTES_MAX {
+        decoration.omit_expanded();
+        evaluation.omit_expanded();
+    }
+}
+
+/// Runs the checks of the route. Returns the memory of its expanded response headers, which the caller must keep until
+/// it has a response. The error is the response.
 async fn admit(
     routed: &Routed<'_>,
     source: &RequestSource<'_>,
@@ -310,10 +345,18 @@ async fn admit(
     evaluation: &mut PolicyEvaluation<'_>,
     record: &mut RequestRecord,
     charge: &Charge,
-) -> Result<(), Denial> {
+) -> Result<Option<Reservation>, Denial> {
     let Routed { route, found, path, .. } = routed;
     let info = source.request_info(head, path, found.captures.as_ref(), routed.budget);
     evaluation.expand_response_headers(&info);
+    routed.budget.check()?;
+
+    // A step of the budget is one expanded byte, also of the listener's headers.
+    let expanded = evaluation.expanded_memory();
+    if !charge.admits_head(expanded + routed.budget.used() as u64) {
+        return Err(Denial::overloaded());
+    }
+    let expanded_memory = charge.reserve_head(expanded);
 
     let rewrites_path = matches!(&route.action, Action::Forward(forward) if forward.rewrites_path());
     let login_cookies = head.extensions.get();
@@ -324,33 +367,30 @@ async fn admit(
         host: routed.host,
         fragment,
         route: route::id(found),
+        responder: routed.responder,
+        has_http2_backend: head.version == Version::HTTP_2 && route.has_http2_backend(),
         rewrites_path,
         login_cookies,
         charge,
     };
 
-    // `None` means that the request was evicted, or that there is no memory for it to wait.
+    // `None` means that the request was evicted.
     let decided = if route.checks.policies().is_empty() {
-        // Nothing waits, so the request needs no further accounting.
+        // Nothing waits, so an eviction has nothing to interrupt.
         Some(evaluation.decide(&request, body, &mut record.slots).await)
     } else {
         // A request that waits for authentication counts for the route's backend.
         if let Some(pool) = route.pools().next() {
             charge.set_backend(pool.id);
         }
-        let expanded = evaluation.memory() + routed.budget.used() as u64;
-        if charge.admits_head(expanded) {
-            let _headers = charge.reserve_head(expanded);
-            charge.unless_evicted(pin!(evaluation.decide(&request, body, &mut record.slots))).await
-        } else {
-            None
-        }
+        charge.unless_evicted(pin!(evaluation.decide(&request, body, &mut record.slots))).await
     };
 
     record.id = evaluation.request_id();
     // No result is reliable once the budget is spent.
     routed.budget.check()?;
-    decided.unwrap_or_else(|| Err(evicted()))
+    decided.ok_or_else(Denial::overloaded)??;
+    Ok(expanded_memory)
 }
 
 /// Returns the response to the callback or logout of an OIDC login.
@@ -370,9 +410,5 @@ async fn respond_to_login(
     }
 
     let response = pin!(snapshot.logins.respond(info, head.extensions.get(), charge));
-    charge.unless_evicted(response).await.unwrap_or_else(evicted)
-}
-
-fn evicted() -> Denial {
-    Denial::new(Reason::Overloaded, StatusCode::SERVICE_UNAVAILABLE, EVICTED)
+    charge.unless_evicted(response).await.unwrap_or_else(Denial::overloaded)
 }

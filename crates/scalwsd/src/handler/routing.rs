@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{Response, StatusCode, Version};
-use router::{Access, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Reason};
+use router::{Access, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudget, MatchedRoute, Reason, Responder};
 
 use crate::forward::{denied, fixed_response, local_response};
 use crate::peer::Peer;
@@ -22,6 +22,7 @@ pub(super) struct Routed<'a> {
     pub(super) host: &'a MatchedHost<'a>,
     pub(super) route: &'a Route,
     pub(super) found: Found<'a, Routes>,
+    pub(super) responder: Option<Responder<'a>>,
     /// The normalized path.
     pub(super) path: String,
     pub(super) client_auth: Option<Arc<ClientAuthResult>>,
@@ -78,7 +79,7 @@ pub(super) fn incoming_request<'a, 't>(
 ///
 /// `budget` is that of `request`. It is passed separately so that the result does not borrow the head.
 pub(super) fn route<'a>(
-    snapshot: &Snapshot,
+    snapshot: &'a Snapshot,
     listener: &Listener,
     peer: &Peer,
     request: &IncomingRequest<'_, 'a, Routes, Host>,
@@ -100,7 +101,8 @@ pub(super) fn route<'a>(
     }
     record.series = Some(Arc::clone(found.fragment.payload().series.local()));
     let route = route::of(&found).ok_or(EarlyResponse::RouteNotLive)?;
-    Ok(Routed { host, route, found, path, client_auth: state.client_auth, budget })
+    let responder = snapshot.assigned_hosts.as_deref().map(|assigned| Responder::of(assigned, found.fragment));
+    Ok(Routed { host, route, found, responder, path, client_auth: state.client_auth, budget })
 }
 
 struct ProxyState<'a, 't> {

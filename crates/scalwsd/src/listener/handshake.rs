@@ -96,7 +96,7 @@ fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &st
     };
 
     // What remains is a TLS stream, which is routed before the handshake continues.
-    let mark = hello.alpn().and_then(|mut protocols| protocols.find_map(TlsMark::parse));
+    let mark = hello.alpn().and_then(TlsMark::parse);
     let stream = Stream::route(proxy, &snapshot, accepted, Some(name), mark);
     Some(stream.map_or(Decision::Close, |stream| Decision::Stream { stream: Box::new(stream), server }))
 }

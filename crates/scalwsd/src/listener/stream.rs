@@ -54,11 +54,16 @@ pub(super) async fn serve_raw(proxy: &Proxy, socket: MeteredStream, accepted: Bo
 
 /// Checks the address lists of a route. Neither the purpose nor the client of a subrequest is known, so it may be for
 /// authentication, and that of a tenant passes no allow list.
-fn admit<'a>(route: StreamRoute<'a>, accepted: &Accepted, mark: Option<TlsMark>) -> Result<StreamRoute<'a>, Refusal> {
-    if mark.is_some() && route.route.checks.is_on_shared_host() {
+fn admit<'a>(
+    route: StreamRoute<'a>,
+    accepted: &Accepted,
+    server_name: Option<&str>,
+    mark: Option<TlsMark>,
+) -> Result<StreamRoute<'a>, Refusal> {
+    if mark.is_some_and(|mark| !route.may_answer(server_name.unwrap_or_default(), mark)) {
         return Err(Refusal::SHARED_HOST);
     }
-    if mark == Some(TlsMark::Restricted) {
+    if mark.is_some_and(|mark| mark.is_restricted) {
         route.admit(Subrequest::NO_CLIENT)?;
     }
     route.admit(accepted.client.ip())
@@ -84,7 +89,7 @@ impl Stream {
             if !route.is_logged() {
                 record.format = AccessLogFormat::Off;
             }
-            let backend = admit(route, accepted, mark).and_then(StreamRoute::pick);
+            let backend = admit(route, accepted, server_name, mark).and_then(StreamRoute::pick);
             record.series = route.series(backend.as_ref().ok());
             backend
         });
@@ -192,7 +197,7 @@ impl Stream {
 
     fn check(&self, snapshot: &Snapshot, accepted: &Accepted) -> Result<(), Refusal> {
         let route = snapshot.stream_route(accepted.listener, self.server_name.as_deref())?;
-        admit(route, accepted, self.mark)?.current_pool(&self.backend.name)?;
+        admit(route, accepted, self.server_name.as_deref(), self.mark)?.current_pool(&self.backend.name)?;
         Ok(())
     }
 }

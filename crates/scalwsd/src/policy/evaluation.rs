@@ -1,7 +1,7 @@
 //! Evaluates a route's policies for one request, and applies their header changes.
 
 use config::AuthExemption;
-use http::header::{AUTHORIZATION, COOKIE};
+use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use router::{CheckedRequest, EarlyResponse, Pending, RequestInfo};
 
@@ -69,10 +69,19 @@ impl<'a> PolicyEvaluation<'a> {
         }
     }
 
-    /// Returns the memory of the headers that wait for the response, in bytes.
-    pub(crate) fn memory(&self) -> u64 {
-        let of_services = self.auth_output.for_client.iter().map(|header| &header.value);
-        self.response_values.iter().flatten().chain(of_services).map(headers::value_memory).sum()
+    /// Returns the memory of the expanded response headers, in bytes.
+    pub(crate) fn expanded_memory(&self) -> u64 {
+        self.response_values.iter().flatten().map(headers::value_memory).sum()
+    }
+
+    /// Frees the expanded response headers, as if they had expanded to nothing.
+    pub(crate) fn omit_expanded(&mut self) {
+        self.response_values.fill(None);
+    }
+
+    /// Returns the memory of the headers that authentication services add to the response, in bytes.
+    pub(crate) fn auth_memory(&self) -> u64 {
+        self.auth_output.for_client.iter().map(|header| headers::value_memory(&header.value)).sum()
     }
 
     /// Runs all checks of the route. The caller must keep `slots` until the response ends.
@@ -90,6 +99,7 @@ impl<'a> PolicyEvaluation<'a> {
             info: &input.info,
             tls: input.source.tls,
             subrequests: input.source.subrequests,
+            responder: input.responder,
             blocked: &input.source.options.blocked,
             body_length: body.length(),
         };
@@ -112,9 +122,29 @@ impl<'a> PolicyEvaluation<'a> {
                 }
                 // Boxed to keep the future small for requests that need no credentials.
                 Some(Pending::Credentials(at)) => Box::pin(self.authenticate(at, input, body, &mut claim)).await?,
+                Some(Pending::DeferredRules(at)) => self.check_deferred_rules(at, &request)?,
             }
         }
         Ok(())
+    }
+
+    /// Runs the rules that have waited for the policy at index `at`, with the identity that the backend would get.
+    fn check_deferred_rules(&self, at: usize, request: &CheckedRequest<'_>) -> Result<(), EarlyResponse> {
+        let mut verified = self.checks.headers_after_policy(at, request.info.headers);
+        self.apply_filters(&mut verified);
+        self.set_identity(&mut verified);
+        self.checks.check_deferred_rules(at, request, &verified)
+    }
+
+    /// Returns the headers for the authentication service of the policy at index `at`, or `None` for the client's.
+    fn headers_for_service(&self, at: usize, headers: &HeaderMap) -> Option<HeaderMap> {
+        let visible = self.checks.headers_for_policy(at, headers);
+        if self.checks.replaced_headers(at).next().is_none() {
+            return visible;
+        }
+        let mut visible = visible.unwrap_or_else(|| headers.clone());
+        self.set_identity(&mut visible);
+        Some(visible)
     }
 
     /// Verifies the credentials for the policy at index `at`.
@@ -177,7 +207,7 @@ impl<'a> PolicyEvaluation<'a> {
             }
             Authenticator::External(external) => {
                 self.auth_output.claim_names = self.claim_names().cloned().collect();
-                let hidden = checks.headers_for_policy(at, headers);
+                let hidden = self.headers_for_service(at, headers);
                 let info = RequestInfo { headers: hidden.as_ref().unwrap_or(headers), ..input.info };
                 let input = PolicyInput { info, ..*input };
                 Box::pin(external.check(&input, body, &mut self.auth_output)).await
@@ -214,10 +244,14 @@ impl<'a> PolicyEvaluation<'a> {
         Some(redacted)
     }
 
-    /// Returns the headers without the Basic credentials that a policy hides from others, or `None` if there are none.
-    pub fn without_hidden_password(&self, headers: &HeaderMap) -> Option<HeaderMap> {
-        let is_hidden = self.checks.policies().iter().any(|policy| policy.hides_password());
-        if is_hidden { router::without_password(headers) } else { None }
+    /// Returns the headers that every authentication service of the route may read, or `None` for all.
+    pub fn headers_for_all_services(&self, headers: &HeaderMap) -> Option<HeaderMap> {
+        let hides_password = self.checks.policies().iter().any(|policy| policy.hides_password());
+        let visible = if hides_password { router::without_password(headers) } else { None };
+
+        let services = self.authenticators().filter(|(_, one)| matches!(one, Authenticator::External(_)));
+        let replaced = services.flat_map(|(at, _)| self.checks.replaced_headers(at));
+        router::without_headers(visible.as_ref().unwrap_or(headers), replaced).or(visible)
     }
 
     /// Returns the authentication methods of all policies, each with the index of its policy.
@@ -231,18 +265,11 @@ impl<'a> PolicyEvaluation<'a> {
     }
 
     fn identity_names(&self) -> impl Iterator<Item = &HeaderName> {
-        self.authenticators().flat_map(|(at, authenticator)| {
-            // An exempt backend may verify the client's credentials itself, as a login service does.
-            let is_exempt = self.is_exempt(at);
-            let is_kept = move |name: &HeaderName| is_exempt && (name == AUTHORIZATION || name == COOKIE);
-            authenticator.identity_headers().iter().filter(move |name| !is_kept(name))
-        })
+        (0..self.checks.policies().len()).flat_map(|at| self.checks.identity_headers(at))
     }
 
     fn claim_names(&self) -> impl Iterator<Item = &HeaderName> {
-        let with_claims =
-            self.authenticators().filter(|(_, one)| matches!(one, Authenticator::Jwt(_) | Authenticator::Oidc(_)));
-        with_claims.flat_map(|(_, authenticator)| authenticator.identity_headers())
+        self.authenticators().flat_map(|(_, authenticator)| authenticator.claim_headers())
     }
 
     /// Returns the request headers that the policies set or remove.

@@ -19,9 +19,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use config::{Authentication, Name, PolicyBody, PolicyName};
+use config::{AssignedHosts, Authentication, Name, PolicyBody, PolicyName};
 use http::{HeaderName, Request};
-use router::RequestInfo;
+use router::{RequestInfo, Responder};
 
 use self::basic::{Basic, Verifiers};
 use self::cors::Cors;
@@ -67,13 +67,12 @@ enum Authenticator {
 }
 
 impl Authenticator {
-    /// Returns the headers that tell the backend who the client is. A client must not supply them.
-    fn identity_headers(&self) -> &[HeaderName] {
+    /// Returns the headers that carry the claims of a token or session.
+    fn claim_headers(&self) -> &[HeaderName] {
         match self {
-            Authenticator::Basic(_) => &[],
+            Authenticator::Basic(_) | Authenticator::External(_) => &[],
             Authenticator::Jwt(jwt) => &jwt.claim_rules.header_names,
             Authenticator::Oidc(oidc) => &oidc.claim_rules.header_names,
-            Authenticator::External(external) => &external.response_headers,
         }
     }
 }
@@ -88,12 +87,18 @@ pub struct Policies {
     key_caches: KeyCaches,
     metadata_caches: MetadataCaches,
     pub(crate) logins: Logins,
+    /// With the name of the policy that has carried them.
+    assigned_hosts: Option<(Name, Arc<AssignedHosts>)>,
 }
 
 impl Policies {
     /// Returns a policy if it is live.
     pub fn get(&self, name: &PolicyName) -> Option<Arc<Policy>> {
         self.live.get(&name.to_name()).cloned()
+    }
+
+    pub(crate) fn assigned_hosts(&self) -> Option<Arc<AssignedHosts>> {
+        self.assigned_hosts.as_ref().map(|(_, hosts)| Arc::clone(hosts))
     }
 
     /// Builds or replaces a policy. The old one is removed even if the build fails.
@@ -105,6 +110,11 @@ impl Policies {
         keys: &Keys,
         store: &Arc<RateLimitStore>,
     ) -> Result<(), Fault> {
+        if name.variant == PolicyName::ASSIGNED_HOSTS {
+            self.assigned_hosts = Some((name.to_name(), Arc::new(AssignedHosts::from_policy(body))));
+            return Ok(());
+        }
+
         // Keeps the login and key caches alive until the new policy references them.
         let _before = self.get(name);
         self.remove(name);
@@ -146,6 +156,7 @@ impl Policies {
         let name = name.to_name();
         self.live.remove(&name);
         self.logins.remove(&name);
+        self.assigned_hosts.take_if(|(carrier, _)| *carrier == name);
     }
 }
 
@@ -170,6 +181,10 @@ pub struct PolicyInput<'a> {
     pub fragment: &'a Name,
     /// The route that the request has matched.
     pub route: RouteId,
+    /// See [`router::CheckedRequest::responder`].
+    pub responder: Option<Responder<'a>>,
+    /// Whether the route has a backend that could serve gRPC.
+    pub has_http2_backend: bool,
     /// Whether the route rewrites the path.
     pub rewrites_path: bool,
     /// The cookies of OIDC logins, which `info` lacks.
@@ -188,7 +203,7 @@ pub trait SubrequestRouter: Sync {
     fn route_subrequest(
         &self,
         info: &RequestInfo<'_>,
-        source: &RequestSource<'_>,
+        original: &PolicyInput<'_>,
         authorized_by: &[Arc<PolicyName>],
         request: &mut Request<Bytes>,
     ) -> Result<&Pool, String>;

@@ -11,7 +11,6 @@ use config::{Name, PoolName};
 use http::header::{ACCEPT, HOST, USER_AGENT};
 use http::{HeaderValue, Request, StatusCode};
 use parking_lot::Mutex;
-use router::subrequest::Purpose;
 use tokio::sync::watch;
 
 use crate::budget::{Charge, Cost};
@@ -71,7 +70,9 @@ impl Endpoint {
         let headers = request.headers_mut();
         headers.insert(HOST, self.host.parse().map_err(|_| invalid_url())?);
         headers.insert(USER_AGENT, HeaderValue::from_static("scalws"));
-        subrequest::mark(headers, &[], Subrequest::NO_CLIENT, Purpose::Authentication);
+        // The pool of a URL belongs to the namespace of its policy.
+        let mark = subrequest::for_authentication(Subrequest::NO_CLIENT, &pool.account.namespace);
+        subrequest::mark(headers, &[], &mark);
 
         let response = pool.send(request, TIMEOUT).await.map_err(|error| FetchError::Unavailable(error.to_string()))?;
         let status = response.status();

@@ -8,7 +8,7 @@ pub(crate) mod stream;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use config::{HostOptions, ListenerName};
+use config::{AssignedHosts, HostOptions, ListenerName};
 
 use crate::policy::Logins;
 use crate::tls::Termination;
@@ -94,6 +94,8 @@ pub struct Snapshot {
     pub challenges: Challenges,
     /// The policies with an OIDC login.
     pub logins: Logins,
+    /// `None` without a controller, or with one of the previous release.
+    pub assigned_hosts: Option<Arc<AssignedHosts>>,
 }
 
 /// How a host handles TLS handshakes.

@@ -4,15 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use config::{Compression, FragmentBody, PolicyName, PoolName, ProxyProtocol, Redirect, RouteAction, UrlTemplate};
+use config::{
+    Compression, FragmentBody, PolicyName, PoolName, ProxyProtocol, Redirect, RouteAction, UpstreamProtocol,
+    UrlTemplate,
+};
 use http::{HeaderMap, Request, StatusCode};
-use router::{Access, Fragment, RequestInfo};
+use router::{Access, Fragment, RequestInfo, Responder};
 
 use super::MatchedHost;
 use crate::forward::{Forward, Shares};
-use crate::policy::{Policies, RouteChecks, RouteId, SubrequestRouter};
+use crate::policy::{Policies, PolicyInput, RouteChecks, RouteId, SubrequestRouter};
 use crate::protocol::final_status;
-use crate::protocol::headers::{HeaderEdits, RequestSource};
+use crate::protocol::headers::HeaderEdits;
 use crate::telemetry::route_metrics::FragmentSeries;
 use crate::upstream::{Pool, Pools};
 
@@ -60,6 +63,10 @@ impl Route {
     pub(crate) fn services(&self) -> impl Iterator<Item = &Arc<str>> {
         let stream = if let Action::Stream(stream) = &self.action { Some(stream) } else { None };
         self.pools().chain(stream.into_iter().flat_map(|stream| stream.shares.pools())).map(|pool| &pool.service)
+    }
+
+    pub(crate) fn has_http2_backend(&self) -> bool {
+        self.pools().any(|pool| pool.protocol == UpstreamProtocol::H2)
     }
 
     /// Returns the pools that the route can forward HTTP requests to.
@@ -174,7 +181,7 @@ impl SubrequestRouter for MatchedHost<'_> {
     fn route_subrequest(
         &self,
         info: &RequestInfo<'_>,
-        source: &RequestSource<'_>,
+        original: &PolicyInput<'_>,
         authorized_by: &[Arc<PolicyName>],
         request: &mut Request<Bytes>,
     ) -> Result<&Pool, String> {
@@ -186,11 +193,14 @@ impl SubrequestRouter for MatchedHost<'_> {
         let found = found.ok_or("the host has no route to the service")?;
         let route = of(&found).ok_or("the route to the service is not live")?;
 
-        if route.checks.is_on_shared_host() {
+        let is_trusted = |sender: Responder<'_>| {
+            Responder::of(sender.assigned, found.fragment).may_answer_on_own_host(info.host, &sender)
+        };
+        if route.checks.is_on_shared_host() || !original.responder.is_none_or(is_trusted) {
             return Err(router::EarlyResponse::SharedHost.to_string());
         }
         let admits = |client| route.checks.admits_subrequest(&RequestInfo { client, ..*info }, authorized_by);
-        if !source.clients().all(admits) {
+        if !original.source.clients().all(admits) {
             return Err(
                 "the route to the service requires credentials, denies the client address or has a rule that matches"
                     .into(),

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use config::{ListenerName, PoolName, ProxyProtocol, Transport};
 use http::StatusCode;
-use router::{Fragment, Networks, Reason};
+use router::{Fragment, Networks, Reason, Responder};
 
 use super::route::{Action, Route, Routes, StreamAction};
 use super::{Handshake, Host, Listener, Protocol, Snapshot};
+use crate::protocol::headers::subrequest::TlsMark;
 use crate::telemetry::route_metrics::Series;
 use crate::upstream::{Pool, SendError};
 
@@ -25,8 +26,10 @@ impl Refusal {
     pub(crate) const DENIED: Refusal =
         Refusal::new(Reason::Address, StatusCode::FORBIDDEN, "the client address is not allowed");
     pub(crate) const NO_MEMBER: Refusal = Refusal::unavailable(Reason::NoEndpoints, "the pool has no members");
-    pub(crate) const SHARED_HOST: Refusal =
-        Refusal::unavailable(Reason::SharedHost, "a subrequest is for a host that namespaces share");
+    pub(crate) const SHARED_HOST: Refusal = Refusal::unavailable(
+        Reason::SharedHost,
+        "the route may not answer a subrequest; assign its host in tenancy.domains",
+    );
     const NO_ROUTE: Refusal = Refusal::new(Reason::NoRoute, StatusCode::NOT_FOUND, "no such route");
     const NOT_LIVE: Refusal = Refusal::unavailable(Reason::NotLive, "the route or one of its policies is not live");
 
@@ -53,6 +56,7 @@ pub(crate) struct StreamRoute<'a> {
     blocked: &'a Networks,
     /// `None` for a host that has a single pool instead of routes.
     pub(crate) fragment: Option<&'a Fragment<Routes>>,
+    responder: Option<Responder<'a>>,
 }
 
 /// The share that was selected for a stream.
@@ -88,17 +92,24 @@ impl Snapshot {
         let blocked = &options.forwarding.blocked;
         let host = self.router.find_host(listener, server_name.unwrap_or("")).ok_or(Refusal::NO_ROUTE)?;
         let state = host.host().map(|state| &**state);
+        let assigned = self.assigned_hosts.as_deref();
         match (protocol, server_name, state.and_then(Host::handshake)) {
             _ if matches!(state, Some(Host::NotLive)) => return Err(Refusal::NOT_LIVE),
             (Protocol::Tls(..), Some(_), Some(Handshake::Passthrough(route))) => {
-                return StreamRoute::new(route, blocked, None);
+                let route = StreamRoute::new(route, blocked, None)?;
+                // An Ingress forwards only to a Service of its own namespace.
+                let namespace = route.action.pools.iter().flatten().next().map_or("", |pool| &pool.namespace);
+                let hostname = &host.name().domain;
+                let responder = assigned.map(|assigned| Responder { assigned, namespace, hostname });
+                return Ok(StreamRoute { responder, ..route });
             }
             (Protocol::Tls(..), Some(_), Some(Handshake::Stream { .. })) | (Protocol::Raw, None, _) => {}
             _ => return Err(Refusal::NO_ROUTE),
         }
         let found = host.stream().ok_or(Refusal::NO_ROUTE)?;
         let route = super::route::of(&found).ok_or(Refusal::NOT_LIVE)?;
-        StreamRoute::new(route, blocked, Some(found.fragment))
+        let responder = assigned.map(|assigned| Responder::of(assigned, found.fragment));
+        Ok(StreamRoute { responder, ..StreamRoute::new(route, blocked, Some(found.fragment))? })
     }
 }
 
@@ -109,10 +120,17 @@ impl<'a> StreamRoute<'a> {
         fragment: Option<&'a Fragment<Routes>>,
     ) -> Result<StreamRoute<'a>, Refusal> {
         match &route.action {
-            Action::Stream(action) => Ok(StreamRoute { route, action, blocked, fragment }),
+            Action::Stream(action) => Ok(StreamRoute { route, action, blocked, fragment, responder: None }),
             Action::Unavailable => Err(Refusal::NOT_LIVE),
             _ => Err(Refusal::NO_ROUTE),
         }
+    }
+
+    /// Returns whether the route may take the connection of a subrequest, which could be for authentication.
+    pub(crate) fn may_answer(self, server_name: &str, mark: TlsMark) -> bool {
+        let is_trusted =
+            |responder: Responder<'_>| responder.may_answer(server_name, mark.is_from_other_than(responder.namespace));
+        !self.route.checks.is_on_shared_host() && self.responder.is_none_or(is_trusted)
     }
 
     /// Checks the address lists of the listener and the route.

@@ -53,13 +53,14 @@ pub struct MemberTls {
 }
 
 impl MemberTls {
-    /// Builds the settings with an optional client `certificate`.
+    /// Builds the settings for a pool of `namespace`, with an optional client `certificate`.
     ///
     /// # Errors
     /// Returns `key_missing` if the CA bundle cannot be read, and `invalid` if it or the server name is invalid.
     pub fn build(
         tls: &BackendTls,
         protocol: UpstreamProtocol,
+        namespace: &str,
         is_restricted: bool,
         certificate: Option<Arc<CertifiedKey>>,
         keys: &Keys,
@@ -69,10 +70,8 @@ impl MemberTls {
             UpstreamProtocol::H2 => vec![b"h2".to_vec()],
             UpstreamProtocol::Raw => Vec::new(),
         };
-        if is_restricted {
-            alpn.push(TlsMark::Restricted.protocol().to_vec());
-        } else if tls.subrequests {
-            alpn.push(TlsMark::Trusted.protocol().to_vec());
+        if is_restricted || tls.subrequests {
+            alpn.extend(TlsMark::protocols(namespace, is_restricted));
         }
         let name = ServerName::try_from(tls.server_name.clone())
             .map_err(|e| Fault::invalid(format!("tls.serverName: {e}")))?;

@@ -313,6 +313,16 @@ pub(crate) fn policy(name: &str, body: &serde_json::Value) -> Edit {
     put(Kind::Policy, policy_name(name).to_name(), None, &Body::Policy(serde_json::from_value(body.clone()).unwrap()))
 }
 
+/// Returns the table of a fleet that assigns these hosts to the namespace of the test's routes.
+pub(crate) fn assignments(hosts: &[&str]) -> Edit {
+    let mut table = config::AssignedHosts::default();
+    for host in hosts {
+        table.insert(config::HostPattern::Host(host), Some(vec!["t".to_owned()]));
+    }
+    let name = PolicyName { variant: PolicyName::ASSIGNED_HOSTS.to_owned(), ..policy_name("fleet") };
+    put(Kind::Policy, name.to_name(), None, &Body::Policy(table.to_policy()))
+}
+
 pub(crate) fn forward_to(service: &str) -> ForwardAction {
     ForwardAction {
         shares: vec![Share::Pool { name: pool_name(service), weight: 1 }],

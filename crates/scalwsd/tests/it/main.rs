@@ -16,6 +16,7 @@ mod compression;
 mod connections;
 mod draining;
 mod error_pages;
+mod expansion;
 mod fallback;
 mod forwarding;
 mod gateway_listeners;

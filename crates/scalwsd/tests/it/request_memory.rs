@@ -11,7 +11,7 @@ use crate::fixture::{Fixture, act, forward_to, fragment, host, policy, policy_na
 const MEMORY: &str = "budget_used{resource=\"memory_bytes\"}";
 
 /// Starts a backend that sends `bytes` after a request head, and then nothing more.
-async fn stalling(bytes: &'static str) -> String {
+pub(crate) async fn stalling(bytes: &'static str) -> String {
     let script = move |_, mut stream| async move {
         read_head(&mut stream).await;
         let _closed = stream.write_all(bytes.as_bytes()).await;
@@ -21,7 +21,7 @@ async fn stalling(bytes: &'static str) -> String {
 }
 
 /// Serves `a.example` from `app` through a policy, whose authentication service is `auth`.
-async fn serve_with_policy(fixture: &mut Fixture, app: &str, auth: &str, body: &serde_json::Value) {
+pub(crate) async fn serve_with_policy(fixture: &mut Fixture, app: &str, auth: &str, body: &serde_json::Value) {
     fixture.members("app", &[app]);
     fixture.members("auth", &[auth]);
     let mut route = act(config::Action::Forward(forward_to("app")));

@@ -9,6 +9,7 @@ use crate::cluster::FleetName;
 use crate::model::HostKey;
 use crate::objects::ObjectId;
 use crate::owner_table::{OwnerTable, Scope};
+use crate::tenancy::login_hosts::{self, MissingAssignment};
 use crate::tenancy::port_claims::Claim;
 use crate::tenancy::port_owner::{Decision, HostOwners};
 
@@ -57,21 +58,41 @@ impl Engine {
         hosts
     }
 
-    /// Returns the rows of a backup whose namespaces held their hosts then, and still claim them. Any other row would
-    /// take a host from its owner only to give it to the oldest claim.
-    pub fn rows_to_restore(&self, backup: &OwnerTable) -> OwnerTable {
-        let mut table = OwnerTable::default();
+    /// Leaves out the rows that are older than this engine's, unless their namespaces held their hosts then and still
+    /// claim them. Any other row of a backup would take a host from its owner only to give it to the oldest claim.
+    pub(super) fn without_outdated_rows(&self, stored: &OwnerTable) -> OwnerTable {
+        let mut table = stored.clone();
+        let own = self.cluster.owner_table();
+        let is_older = |id| own.get(id).zip(stored.get(id)).is_some_and(|(own, stored)| stored.since < own.since);
+        for id in stored.ids().filter(|id| is_older(*id)) {
+            table.set(id, None);
+        }
+
         for (key, owners) in self.stages.owners.sorted() {
             let of_routes = owners.ports.keys().map(|port| Scope::Routes(*port));
             for scope in owners.scopes.keys().copied().chain(of_routes) {
                 let id = key.row(scope);
-                let Some(row) = backup.get(id).filter(|row| !row.is_released) else { continue };
-                if self.claims_of_row(key, owners, scope).iter().any(|(claim, _)| claim.namespace() == row.namespace) {
+                let Some(row) = stored.get(id).filter(|row| !row.is_released && is_older(id)) else { continue };
+                let is_owner = owners.rows().any(|(other, namespace)| other == scope && namespace == row.namespace);
+                let claims = || self.claims_of_row(key, owners, scope);
+                if is_owner || claims().iter().any(|(claim, _)| claim.namespace() == row.namespace) {
                     table.set(id, Some(row.clone()));
                 }
             }
         }
         table
+    }
+
+    /// Lists the entries of `tenancy.domains` that the `auth-url` of Ingresses and the `globalAuth` of fleets need.
+    pub fn missing_assignments(&self) -> BTreeSet<MissingAssignment> {
+        let of_ingresses = self.stages.ours().map(|(key, parsed)| (key, &parsed.annotations.access.external));
+        let fleets = self.stages.fleets.sorted();
+        let of_fleets = fleets.into_iter().filter_map(|(name, fleet)| Some((name.key(), &fleet.rules()?.global_auth)));
+        let missing = of_ingresses.chain(of_fleets).filter_map(|(sender, auth)| {
+            let hosts = login_hosts::hosts_of(auth.as_ref()?.server.as_ref()?);
+            self.stages.login_hosts.find(&hosts, &sender.namespace)
+        });
+        missing.collect()
     }
 
     fn list_row(&self, key: &HostKey, owners: &HostOwners, scope: Scope, owner: Result<String, String>) -> HostOwner {

@@ -4,10 +4,12 @@ mod class_usage;
 mod data_references;
 mod host_list;
 mod ledger;
+mod owner_changes;
 mod owners;
 mod public_services;
 mod readers;
 mod refcounts;
+mod reservations;
 mod subdomains;
 mod units;
 
@@ -19,17 +21,20 @@ use compact_str::CompactString;
 use crate::cluster::{Change, ClusterState, Settings};
 use crate::collections::{SmallSet, Table};
 use crate::fleet_name::BudgetScope;
-use crate::fleet_shares::Shares;
+use crate::fleet_shares::FleetShares;
 use crate::kept_certificates::KeptCertificates;
-use crate::model::{Delta, Translation};
+use crate::model::{Delta, HostKey, Translation};
 use crate::objects::ObjectId;
 use crate::owner_table::RowId;
 use crate::stages::{Key, Stages, Unit};
 pub use class_usage::ClassUsage;
 pub use host_list::HostOwner;
 use ledger::Ledger;
+pub use owner_changes::OwnerChange;
+use owners::RowChange;
 use public_services::PublicServices;
 use refcounts::RefCounts;
+use reservations::Reservations;
 use subdomains::Subdomains;
 pub use units::BudgetUsage;
 
@@ -49,8 +54,12 @@ pub struct Engine {
     changed_references: BTreeSet<ObjectId>,
     subdomains: Subdomains,
     queue: BTreeSet<Unit>,
-    /// The namespaces that this step gives rows of the owner table to, or `None` for rows that it releases.
-    changed_rows: BTreeMap<RowId, Option<CompactString>>,
+    changed_rows: BTreeMap<RowId, RowChange>,
+    reservations: Reservations,
+    /// See [`crate::stages::DecidedHost::waiting`].
+    waiting: Table<HostKey, SmallSet<CompactString>>,
+    owner_changes: Vec<OwnerChange>,
+    is_rebuilding: bool,
     nearly_full: BTreeMap<BudgetScope, Vec<BudgetUsage>>,
     started: bool,
     units_run: usize,
@@ -71,6 +80,10 @@ impl Engine {
             subdomains: Subdomains::default(),
             queue: BTreeSet::new(),
             changed_rows: BTreeMap::new(),
+            reservations: Reservations::default(),
+            waiting: Table::default(),
+            owner_changes: Vec::new(),
+            is_rebuilding: false,
             nearly_full: BTreeMap::new(),
             started: false,
             units_run: 0,
@@ -103,6 +116,7 @@ impl Engine {
         while let Some(secret) = self.cluster.kept_certificates.pop_expired(now) {
             self.invalidate(&Key::Secret(secret));
         }
+        self.queue.extend(self.reservations.ended(now).cloned().map(Unit::host));
 
         self.run();
         self.ledger.finish()
@@ -113,9 +127,9 @@ impl Engine {
         self.cluster.set_time(time);
     }
 
-    /// Divides full fleets as another engine did. Call it before the first step.
-    pub fn restore_fleet_shares(&mut self, waiting: BTreeMap<String, Shares>) {
-        self.cluster.fleet_shares.waiting = waiting;
+    /// Returns when the next reservation of a host ends, in Unix seconds. A step must run then, even without changes.
+    pub fn next_reservation_end(&self) -> Option<u32> {
+        self.reservations.next_end()
     }
 
     /// Serves the certificates that another engine has kept. Call it before the first step.
@@ -156,12 +170,14 @@ impl Engine {
     fn rebuild(&mut self) -> Delta {
         let old = self.started.then(|| self.translation());
         let cluster = std::mem::replace(&mut self.cluster, ClusterState::new(Settings::local(80, 443)));
-        *self = Engine { cluster, started: true, ..Engine::new(Settings::local(80, 443)) };
+        *self = Engine { cluster, started: true, is_rebuilding: true, ..Engine::new(Settings::local(80, 443)) };
 
-        self.changed_rows.extend(self.cluster.owner_table().ids().map(|id| (id, None)));
-        self.cluster.fleet_shares.is_recorded = true;
+        self.changed_rows.extend(self.cluster.owner_table().ids().map(|id| (id, RowChange::default())));
+        self.cluster.fleet_shares = FleetShares::restored_from(Arc::clone(self.cluster.fleet_shares.latest()));
         self.enqueue_all();
         self.run();
+        self.is_rebuilding = false;
+        self.cluster.fleet_shares.restored = None;
 
         let whole = self.ledger.finish();
         // The new ledger reports everything as added, which is correct only for the first step.
@@ -180,5 +196,8 @@ impl Engine {
         self.flush_public_addresses();
         // Last, so that the table of a step that panics can be used again.
         self.flush_rows();
+        if !self.queue.is_empty() {
+            self.run();
+        }
     }
 }

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{Action, CertificateName, ForwardAction, ListenerName, Network, Resource, RouteAction, Share};
+use config::{
+    Action, AssignedHosts, CertificateName, ForwardAction, ListenerName, Network, PolicyName, Resource, RouteAction,
+    Share,
+};
 
 use super::listeners::{listeners, unknown_name};
 use super::{Unmatched, draft};
@@ -11,10 +14,11 @@ use crate::cluster::FleetName;
 use crate::gateway::fleet::{FleetPorts, Port};
 use crate::ingress::rules::{FleetView, Rules};
 use crate::model::{BackendRef, Draft, Finding, HostPorts, SharedResources, reasons};
-use crate::objects::{FleetProtocol, NamespacedName, ObjectKind, ProxyFleet};
+use crate::objects::{FleetProtocol, NamespacedName, ObjectId, ObjectKind, ProxyFleet};
 use crate::references::backend::ExternalNames;
 use crate::references::certificate::{self, CertificateState};
 use crate::references::grant::Referrer;
+use crate::references::policy::Policy;
 use crate::references::{default_target, pool};
 
 /// The resources that a fleet has even without Ingresses.
@@ -56,6 +60,7 @@ pub(crate) fn output(
     let mut builder =
         Builder { view, name, rules, shared: SharedResources::default(), backend: None, findings: Vec::new() };
     builder.bad_settings();
+    builder.assigned_hosts();
     // Permission to create a ProxyFleet must not grant access to a private key, so a class has to refer to it.
     let (certificate, route) = if consented { (builder.certificate(), builder.route()) } else { (None, None) };
     builder.findings.extend(port_use.declared.findings.iter().cloned());
@@ -99,6 +104,27 @@ impl Builder<'_> {
         }));
     }
 
+    /// Tells the proxies which hosts may answer the authentication requests of other namespaces.
+    fn assigned_hosts(&mut self) {
+        let origin = ObjectId::new(ObjectKind::ProxyFleet, self.name.key().clone()).reference();
+        let build = |hosts: &AssignedHosts| {
+            Policy::new(&origin, PolicyName::ASSIGNED_HOSTS, hosts.to_policy(), SharedResources::default())
+        };
+
+        // Without any table, the proxies would let every host answer.
+        let policy = build(&self.rules.domains.for_proxies()).or_else(|why| {
+            let message = format!(
+                "the entries are too large for the proxies ({why}), so no host answers the authentication requests of \
+                 another namespace; replace host entries with domain entries"
+            );
+            self.findings.push(Finding::warning(reasons::TOO_LARGE, "spec.settings.tenancy.domains", message));
+            build(&AssignedHosts::default())
+        });
+        if let Ok(Some(policy)) = policy {
+            self.shared.extend(&policy.shared);
+        }
+    }
+
     /// Returns the default certificate only if it is usable, so that a bad Secret cannot fail handshakes.
     fn certificate(&mut self) -> Option<CertificateName> {
         let secret = default_certificate(self.name, self.rules)?;
@@ -134,6 +160,7 @@ impl Builder<'_> {
         self.backend = Some(BackendRef::from(&name));
         let mut route = RouteAction::of(Action::Forward(ForwardAction::to(vec![Share::Pool { name, weight: 1 }])));
         self.rules.plain.access.fleet_chain(&self.rules.policies).apply(&mut route, &mut self.shared);
+        route.shared_host = true;
         Some(route)
     }
 }

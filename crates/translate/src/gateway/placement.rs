@@ -135,8 +135,9 @@ impl ClusterState {
     pub fn gateways_without_fleet(&self) -> BTreeSet<String> {
         let placements = place(self);
         let has_fleet = |key| placements.get(key).is_some_and(|placement| placement.fleet.is_ok());
-        let others =
-            self.gateways().filter(|gateway| gateway.metadata.is_terminating || !has_fleet(&gateway.metadata.key));
+        let others = self
+            .gateways()
+            .filter(|gateway| gateway.metadata.deletion_timestamp.is_some() || !has_fleet(&gateway.metadata.key));
         others.map(|gateway| gateway.metadata.uid.to_string()).collect()
     }
 }

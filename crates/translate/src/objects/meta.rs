@@ -105,8 +105,8 @@ pub struct ObjectMeta {
     pub creation_timestamp: i64,
     /// The generation of its spec; 0 without an API server.
     pub generation: i64,
-    /// Whether the object is being deleted and waits for its finalizers.
-    pub is_terminating: bool,
+    /// Set while the object is being deleted and waits for its finalizers, in Unix seconds.
+    pub deletion_timestamp: Option<u32>,
     /// Whether this is a [stand-in](super::Object::stand_in). No manifest can set it.
     pub is_quarantined: bool,
     /// Labels.
@@ -128,8 +128,8 @@ struct RawMeta {
     creation_timestamp: i64,
     #[serde(default, deserialize_with = "or_default")]
     generation: i64,
-    #[serde(default)]
-    deletion_timestamp: Option<serde::de::IgnoredAny>,
+    #[serde(default = "no_time", deserialize_with = "timestamp")]
+    deletion_timestamp: i64,
     #[serde(default, deserialize_with = "or_default")]
     labels: BTreeMap<String, String>,
     #[serde(default, deserialize_with = "or_default")]
@@ -138,12 +138,13 @@ struct RawMeta {
 
 impl From<RawMeta> for ObjectMeta {
     fn from(written: RawMeta) -> ObjectMeta {
+        let is_terminating = written.deletion_timestamp != NO_TIME;
         ObjectMeta {
             key: NamespacedName::of(written.namespace, written.name),
             uid: written.uid,
             creation_timestamp: written.creation_timestamp,
             generation: written.generation,
-            is_terminating: written.deletion_timestamp.is_some(),
+            deletion_timestamp: is_terminating.then(|| written.deletion_timestamp.try_into().unwrap_or(u32::MAX)),
             is_quarantined: false,
             labels: written.labels.into(),
             annotations: written.annotations.into(),

@@ -149,6 +149,11 @@ pub struct Tenancy {
     pub domains: Vec<DomainAssignment>,
     /// Refuse every host that no entry of `domains` matches, including the catch-all.
     pub require_assignment: bool,
+    /// How long a released host stays reserved for its namespace, 3600 by default. With 0, a waiting claim of another
+    /// namespace gets it at once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32", range(max = 86_400))]
+    pub host_reservation_seconds: Option<u32>,
     /// RoutePolicies that apply to all Ingresses and routes of a domain, or to all routes of a Gateway. These are not
     /// served while the policy is missing or invalid.
     #[schemars(schema_with = "required_policies")]

@@ -47,7 +47,7 @@ impl FleetPolicies {
             deny: lists("fleet-deny", &settings.default_deny_source_ranges, &[]),
             allow: lists("fleet-allow", &[], &settings.default_allow_source_ranges),
             user_agents: make("fleet-agents", user_agents, SharedResources::default()),
-            auth: make("fleet-auth", PolicyBody { external, ..PolicyBody::default() }, shared),
+            auth: make(PolicyName::GLOBAL_AUTH, PolicyBody { external, ..PolicyBody::default() }, shared),
         }
     }
 

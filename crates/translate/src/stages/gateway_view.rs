@@ -29,7 +29,6 @@ use crate::references::route_policy::TargetPolicies;
 use crate::route_policy::{self, NamespacePolicies, TargetView};
 use crate::tenancy::port_claims::Section;
 use crate::tenancy::port_owner::PortOwner;
-use crate::tenancy::shared_hosts;
 
 /// Each function returns `None` if its object is missing or does not belong to this controller.
 impl View<'_> {
@@ -83,8 +82,10 @@ impl View<'_> {
         };
         let mut draft = Arc::clone(self.stages.route_policies.get(&id.key().namespace)?.drafts.get(id)?);
         let servers = route_policy::references::servers(&policy.spec);
-        for host in servers.filter_map(|server| self.shared_host(&server)).take(FINDINGS_MAX) {
-            Arc::make_mut(&mut draft).findings.push(shared_hosts::finding("spec", &host));
+        for missing in
+            servers.filter_map(|server| self.missing_assignment(&server, &id.key().namespace)).take(FINDINGS_MAX)
+        {
+            Arc::make_mut(&mut draft).findings.push(missing.finding("spec"));
         }
         Some(draft)
     }

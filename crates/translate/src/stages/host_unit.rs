@@ -11,14 +11,17 @@ use crate::collections::{SmallMap, SmallSet};
 use crate::gateway::host::{self, ListenerHosts};
 use crate::gateway::parent::ParentView;
 use crate::ingress::hosts::{self, HostState};
-use crate::ingress::rules::FleetView;
+use crate::ingress::rules::{FleetView, Rules};
 use crate::model::HostKey;
 use crate::owner_table::{Row, Scope};
+use crate::tenancy::claims::HostClaims;
 use crate::tenancy::domains::Assignment;
 use crate::tenancy::host_grants::Grants;
-use crate::tenancy::owner::{self, Wildcard};
+use crate::tenancy::login_hosts::Answers;
+use crate::tenancy::owner::{self, History, Wildcard};
 use crate::tenancy::port_claims::{Claim, PortClaims};
-use crate::tenancy::port_owner::{Contest, HostOwners, Wider};
+use crate::tenancy::port_owner::{Contest, Decision, HostOwners, Wider};
+use crate::tenancy::reservation::Reservation;
 
 /// The result of the unit of a host.
 #[derive(Default)]
@@ -29,8 +32,12 @@ pub(crate) struct DecidedHost {
     pub(crate) served: SmallSet<(ListenerName, CompactString)>,
     pub(crate) ingress: Option<HostState>,
     pub(crate) listeners: Option<ListenerHosts>,
-    /// See [`crate::tenancy::shared_hosts`].
-    pub(crate) is_shared: bool,
+    /// See [`crate::tenancy::login_hosts`].
+    pub(crate) answers: Option<Answers>,
+    /// The reservations whose end may change the result.
+    pub(crate) reservations: Vec<Reservation>,
+    /// The namespaces that claim the host and are not served.
+    pub(crate) waiting: SmallSet<CompactString>,
 }
 
 impl View<'_> {
@@ -52,7 +59,9 @@ impl View<'_> {
         let mut decided = DecidedHost::default();
         let mut owners = HostOwners::default();
         let is_assigned_host = self.stages.is_assigned_host(key);
-        let of_name = (self.stages.claims.host(key).is_some() || is_assigned_host).then_some(Scope::Host);
+        let is_protected = self.stages.is_protected_host(key);
+        let of_name = (self.stages.claims.host(key).is_some() || is_protected).then_some(Scope::Host);
+        let mut is_shared = false;
         for scope in ports.keys().copied().map(scope_of).chain(of_name).collect::<BTreeSet<_>>() {
             let in_scope = || ports.iter().filter(|(port, _)| scope_of(**port) == scope);
             let ingresses = if scope == Scope::Host { self.stages.claims.host(key) } else { None };
@@ -60,8 +69,22 @@ impl View<'_> {
             let assignment = if has_names { rules.domains.find(&key.domain) } else { Assignment::Open };
             let is_allowed = |namespace: &str| assignment.allows(namespace, |name| self.namespace_labels(name));
             let candidates = owner::candidates(&key.domain, ingresses, in_scope().map(|(_, claims)| claims));
-            let ownership =
-                owner::decide(&key.domain, candidates, self.row(key, scope), &wildcards, assignment, &is_allowed);
+
+            let row = self.row(key, scope);
+            let is_claimed_by = |row: &Row| candidates.iter().any(|one| one.namespace == row.namespace);
+            let own_reservation =
+                self.reservation(key, row.filter(|row| row.is_released || !is_claimed_by(row)), assignment);
+            let mut reservation = own_reservation.clone();
+            if reservation.is_none() && row.is_none_or(|row| row.is_released) && matches!(assignment, Assignment::Open)
+            {
+                reservation = self.wildcard_reservation(key, rules, &wildcards);
+            }
+            let history = History { row, reservation: reservation.as_ref() };
+            let ownership = owner::decide(&key.domain, candidates, history, &wildcards, assignment, &is_allowed);
+            if ownership.is_err() {
+                // The labels of its namespace may decide whether the reservation counts.
+                decided.reservations.extend(reservation.or_else(|| self.possible_reservation(key, row?)));
+            }
 
             let mut grants = Grants {
                 ownership: &ownership,
@@ -75,19 +98,23 @@ impl View<'_> {
             let ingress = ownership.as_ref().ok().and_then(|owner| ingresses?.of(&owner.namespace)?.oldest());
             let mut contested: BTreeSet<_> = in_scope().map(|(port, _)| *port).collect();
             // Nothing reads the ports of a name that only Ingresses claim.
-            let has_readers = key.domain.is_wildcard() || !ports.is_empty() || is_assigned_host;
+            let has_readers = key.domain.is_wildcard() || !ports.is_empty() || is_protected;
             if scope == Scope::Host && !has_one_gateway && has_readers {
                 contested.extend(default_ports);
             }
             for port in contested {
                 let is_default_port = default_ports.contains(&port);
+                let route_row = if key.domain.is_any() { self.row(key, Scope::Routes(port)) } else { None };
+                let route_reservation = self.reservation(key, route_row, assignment);
                 let contest = Contest {
                     domain: &key.domain,
                     grants: &grants,
                     ingress: if is_default_port { ingress.map(Claim::of_ingress) } else { None },
                     claims: ports.get(&port).unwrap_or(&no_claims),
                     wider: wider.iter().filter_map(|(key, owners)| Wider::new(&key.domain, owners, port)).collect(),
-                    route_holder: self.row(key, Scope::Routes(port)).map(|row| &*row.namespace),
+                    route_holder: route_row.map(|row| &*row.namespace),
+                    route_reservation: route_reservation.as_ref(),
+                    reservation: if ownership.is_err() { own_reservation.as_ref() } else { None },
                     assignment: is_assigned_host.then_some(assignment),
                     is_default_port,
                 };
@@ -95,17 +122,99 @@ impl View<'_> {
                 for namespace in served.into_iter() {
                     _ = decided.served.insert((port, namespace.into()), ())
                 }
-                decided.is_shared |= owner.is_shared;
+                if owner.route_owner.is_none() {
+                    decided.reservations.extend(route_reservation);
+                }
+                is_shared |= owner.is_shared;
                 owners.ports.insert(port, (scope, owner));
             }
             if ingresses.is_some() {
-                decided.is_shared |= ingress.is_some() && rules.shares_host(&key.domain);
+                is_shared |= ingress.is_some() && rules.shares_host(&key.domain);
                 decided.ingress = hosts::decide(self, key, &ownership, &owners, &is_allowed);
             }
             owners.scopes.insert(scope, Arc::new(ownership));
         }
         decided.listeners = host::build(key, ports, &owners, fleet.https_port);
+        decided.waiting = self.waiting_namespaces(key, &owners, &decided);
+        decided.answers = self.answers(key, &owners, &decided, is_shared);
         DecidedHost { owners: Some(owners), ..decided }
+    }
+
+    /// Returns the reservation that a row gives, whatever is assigned. The engine tracks the Namespace that it reads.
+    fn possible_reservation(&self, host: &HostKey, row: &Row) -> Option<Reservation> {
+        // The namespaces of a Gateway's own fleet share all its hosts.
+        if host.fleet.is_of_gateway() {
+            return None;
+        }
+        Reservation::of(row, &self.rules(&host.fleet)?.settings.tenancy, self.cluster)
+    }
+
+    /// Returns the reservation that a row gives, unless the fleet's owner has decided who gets the host.
+    fn reservation(&self, host: &HostKey, row: Option<&Row>, assignment: Assignment<'_>) -> Option<Reservation> {
+        let reservation = self.possible_reservation(host, row?)?;
+        if assignment.overrides_reservation(&reservation.namespace, self.cluster.namespace(&reservation.namespace)) {
+            return None;
+        }
+        Some(reservation)
+    }
+
+    /// Returns the reservation of a released wildcard that is nearer than any of the owned `wildcards`.
+    fn wildcard_reservation(&self, host: &HostKey, rules: &Rules, wildcards: &[Wildcard<'_>]) -> Option<Reservation> {
+        let is_owned = |key: &HostKey| wildcards.iter().any(|wildcard| *wildcard.domain == key.domain);
+        let wider = host.parent().into_iter().chain(host.wildcards());
+        wider.take_while(|key| !is_owned(key)).find_map(|key| {
+            let row = self.row(&key, Scope::Host)?;
+            if owner::is_for_public_suffix(&key.domain) {
+                return None;
+            }
+            self.reservation(&key, Some(row), rules.domains.find(&key.domain))
+        })
+    }
+
+    /// See [`DecidedHost::waiting`].
+    fn waiting_namespaces(&self, key: &HostKey, owners: &HostOwners, decided: &DecidedHost) -> SmallSet<CompactString> {
+        let mut waiting = SmallSet::default();
+        // A default backend beside rules asks for nothing.
+        let ingresses = self.stages.claims.host(key).into_iter().flat_map(HostClaims::oldest_of_each_namespace);
+        for namespace in ingresses.filter(|claim| !claim.weak).map(|claim| &claim.source.namespace) {
+            let is_owner = owners.owner().is_some_and(|owner| owner.namespace == namespace);
+            if !is_owner && !decided.ingress.as_ref().is_some_and(|state| state.admits(namespace)) {
+                waiting.insert(namespace.clone(), ());
+            }
+        }
+
+        for (port, claims) in self.stages.gateway.claims.get(key).into_iter().flat_map(SmallMap::iter) {
+            let Some((scope, port_owner)) = owners.ports.get(port) else { continue };
+            let owner = owners.claim_of_row(*scope).map(Claim::namespace);
+            let holds = |id| port_owner.listeners.get(id).is_some_and(Decision::holds_host);
+            for (claim, id, _) in claims.listeners() {
+                if !holds(id) && owner != Some(claim.namespace()) {
+                    waiting.insert(claim.namespace().into(), ());
+                }
+            }
+            for (group, _) in claims.route_groups() {
+                let is_served = decided.served.contains(&(*port, group.namespace.clone()));
+                if !is_served && owner != Some(&group.namespace) {
+                    waiting.insert(group.namespace.clone(), ());
+                }
+            }
+        }
+        waiting
+    }
+
+    /// See [`DecidedHost::answers`].
+    fn answers(&self, key: &HostKey, owners: &HostOwners, decided: &DecidedHost, is_shared: bool) -> Option<Answers> {
+        if self.stages.is_assigned_explicitly(key) {
+            return Some(Answers::Everyone);
+        }
+
+        let owner = &owners.owner()?.namespace;
+        let ports = self.stages.gateway.claims.get(key).into_iter().flat_map(SmallMap::iter);
+        let routes = ports.flat_map(|(port, claims)| {
+            claims.route_groups().filter(|(group, _)| decided.served.contains(&(*port, group.namespace.clone())))
+        });
+        let responder = routes.map(|(_, claim)| claim).min().map_or(owner.as_str(), Claim::namespace);
+        Some(Answers::OwnNamespace { owner: owner.clone(), responder: responder.into(), is_shared })
     }
 
     pub(super) fn owners(&self, host: &HostKey) -> Option<&HostOwners> {

@@ -9,6 +9,7 @@ use crate::model::HostKey;
 use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::references::pool::Server;
 use crate::references::subrequest::ServiceHost;
+use crate::tenancy::login_hosts;
 
 /// An object or an earlier result. Observing that it is absent counts as a read.
 ///
@@ -46,8 +47,8 @@ pub(crate) enum Key {
     /// The certificates and resolved annotations of an Ingress.
     Tls(NamespacedName),
     Claims(HostKey),
-    /// The fleets in which namespaces share a host.
-    SharedHost(Domain),
+    /// Whose authentication requests a host may answer, in each fleet.
+    LoginHost(Domain),
     /// The decisions of main Ingresses for a canary.
     Decisions(NamespacedName),
     /// The contenders and canary candidates for a path.
@@ -89,9 +90,9 @@ impl Key {
         Key::grants_for(from, &service).into_iter().chain([Key::Backend(service)]).collect()
     }
 
-    /// Returns the key that says whether namespaces share the host of a URL.
-    pub(crate) fn shared_host(server: &Server) -> Option<Key> {
-        server.host.parse().ok().map(Key::SharedHost)
+    /// Returns the keys that say whether the host of a URL needs an assignment.
+    pub(crate) fn login_hosts(server: &Server) -> impl Iterator<Item = Key> + use<> {
+        login_hosts::hosts_of(server).into_iter().map(Key::LoginHost)
     }
 
     pub(crate) fn grants(from: &str, to: &str) -> Key {

@@ -7,7 +7,7 @@ use config::{ListenerName, ResourceId};
 
 use super::Key;
 use super::gateway_results::GatewayStages;
-use crate::cluster::FleetName;
+use crate::cluster::{ClusterState, FleetName};
 use crate::collections::{SmallMap, SmallSet, Table};
 use crate::fleet::{FleetOutput, FleetState, Unmatched};
 use crate::fleet_name::BudgetScope;
@@ -19,6 +19,7 @@ use crate::ingress::path_claims::PathClaims;
 use crate::ingress::tls::TlsChoices;
 use crate::model::{BackendRef, HostKey, Members};
 use crate::objects::NamespacedName;
+use crate::owner_table::Scope;
 use crate::references::backend::BackendState;
 use crate::references::certificate::CertificateState;
 use crate::references::derived::DerivedSets;
@@ -26,9 +27,10 @@ use crate::references::files::Files;
 use crate::route_policy::NamespacePolicies;
 use crate::tenancy::claims::{Claims, HostClaims};
 use crate::tenancy::fleet_budget::FleetBudget;
+use crate::tenancy::login_hosts::LoginHosts;
 use crate::tenancy::port_claims::PortClaims;
 use crate::tenancy::port_owner::HostOwners;
-use crate::tenancy::shared_hosts::SharedHosts;
+use crate::tenancy::reservation::Reservation;
 
 /// The results of all units.
 #[derive(Clone, Debug, Default)]
@@ -47,14 +49,16 @@ pub(crate) struct Stages {
     pub(crate) canaries: Canaries,
     pub(crate) claims: Claims,
     pub(crate) requests: RequestIndex,
-    pub(crate) shared_hosts: SharedHosts,
+    pub(crate) login_hosts: LoginHosts,
+    /// The hosts that are reserved for a namespace without an Ingress for them. They are decided even without claims.
+    pub(crate) released_hosts: Table<HostKey, ()>,
     pub(crate) paths: PathClaims,
     pub(crate) owners: Table<HostKey, HostOwners>,
     pub(crate) hosts: Table<HostKey, Arc<HostState>>,
     pub(crate) alias_claims: Table<HostKey, SmallSet<AliasClaim>>,
     pub(crate) aliases: Table<HostKey, AliasState>,
     pub(crate) budgets: Table<BudgetScope, FleetBudget>,
-    /// By namespace, the number of its objects in each of `budgets`.
+    /// By namespace, the number of its objects and of its shared data in each of `budgets`.
     pub(crate) scopes_of_namespaces: Table<CompactString, SmallMap<BudgetScope, u32>>,
     pub(crate) gateway: GatewayStages,
 }
@@ -118,6 +122,35 @@ impl Stages {
         !key.fleet.is_of_gateway() && rules.is_some_and(|rules| rules.domains.is_assigned_host(&key.domain))
     }
 
+    /// See [`crate::tenancy::domains::Assignment::is_explicit`].
+    pub(crate) fn is_assigned_explicitly(&self, key: &HostKey) -> bool {
+        let rules = self.fleets.get(&key.fleet).and_then(FleetState::rules);
+        rules.is_some_and(|rules| rules.domains.find(&key.domain).is_explicit())
+    }
+
+    /// Returns whether a host is kept from the wildcards and catch-all of other namespaces even without an owner.
+    pub(crate) fn is_protected_host(&self, key: &HostKey) -> bool {
+        self.released_hosts.contains_key(key) || self.is_assigned_host(key)
+    }
+
+    /// Updates [`Stages::released_hosts`], before the unit of the host runs.
+    pub(crate) fn note_release(&mut self, cluster: &ClusterState, key: &HostKey) {
+        let rules = self.fleets.get(&key.fleet).and_then(FleetState::rules);
+        let is_released = rules.zip(cluster.owner_table().get(key.row(Scope::Host))).is_some_and(|(rules, row)| {
+            if key.fleet.is_of_gateway() {
+                return false;
+            }
+            let has_ingress = self.claims.host(key).is_some_and(|claims| claims.of(&row.namespace).is_some());
+            // A full translation finds a host without claims only through its row.
+            let is_named = row.host.is_some() || self.is_claimed(key);
+            !has_ingress && is_named && Reservation::of(row, &rules.settings.tenancy, cluster).is_some()
+        });
+
+        // The routes of a held row are the usual case, and their hosts are decided like protected ones anyway.
+        let is_listed = is_released && self.gateway.claims.get(key).is_none();
+        self.released_hosts.set(key, is_listed.then_some(()));
+    }
+
     /// Returns the namespaces of the objects that claim a host and of their listeners, possibly more than once.
     pub(crate) fn claiming_namespaces(&self, key: &HostKey) -> impl Iterator<Item = &str> {
         let ingresses = self.claims.host(key).into_iter().flat_map(HostClaims::oldest_of_each_namespace);
@@ -132,7 +165,7 @@ impl Stages {
     /// Returns the wildcards that could cover a host, from the most specific to the catch-all.
     pub(crate) fn wider_hosts(&self, key: &HostKey) -> Vec<HostKey> {
         let mut wider = Vec::from_iter(key.parent());
-        if !self.gateway.claims.is_empty() || self.is_assigned_host(key) {
+        if !self.gateway.claims.is_empty() || self.is_protected_host(key) {
             wider.extend(key.wildcards());
         }
         wider

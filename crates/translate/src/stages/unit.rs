@@ -91,7 +91,7 @@ impl Key {
     pub(crate) fn is_indexed_for(&self, reader: &Unit) -> bool {
         match self {
             Key::Class(_) | Key::DefaultClass | Key::Backend(_) | Key::Certificate(_) => true,
-            Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::SharedHost(_) => true,
+            Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::LoginHost(_) => true,
             Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
             Key::ClientCertificate(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
             Key::RoutePolicy(_) => true,
@@ -203,7 +203,7 @@ fn fleet_output_reads(stages: &Stages, name: &FleetName) -> Vec<Key> {
 
     let Some(rules) = stages.fleets.get(name).and_then(FleetState::rules) else { return keys };
     if let Some(server) = rules.global_auth.as_ref().and_then(|auth| auth.server.as_ref()) {
-        keys.extend(Key::shared_host(server));
+        keys.extend(Key::login_hosts(server));
     }
     for (_, id) in required_policies::references(&rules.settings.tenancy) {
         let key = if id.kind() == ObjectKind::Gateway { Key::Parent(id) } else { Key::RoutePolicy(id.key().clone()) };
@@ -284,7 +284,7 @@ fn output_reads(stages: &Stages, key: &NamespacedName) -> Vec<Key> {
     }
 
     let auth_servers = parsed.annotations.access.external.iter().flat_map(|auth| &auth.server);
-    keys.extend(auth_servers.filter_map(Key::shared_host));
+    keys.extend(auth_servers.flat_map(Key::login_hosts));
     keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot.into())));
     keys.extend(parsed.services().flat_map(target_reads));
     keys

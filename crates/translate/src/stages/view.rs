@@ -30,7 +30,8 @@ use crate::references::pool::Server;
 use crate::references::route_policy::RoutePolicy;
 use crate::references::{ReferenceView, acme};
 use crate::tenancy::claims::HostClaims;
-use crate::tenancy::{required_policies, shared_hosts};
+use crate::tenancy::login_hosts::{self, MissingAssignment};
+use crate::tenancy::required_policies;
 
 /// The read access of one unit. It implements the view traits of all lower modules.
 pub(crate) struct View<'a> {
@@ -99,9 +100,9 @@ impl<'a> View<'a> {
         let consented = self.cluster.shared_fleets_of_classes().contains(name);
         let (output, mut draft) = fleet::output(self, name, self.proxy_fleet(name), blocked, consented, port_use);
         if let Some(draft) = &mut draft {
-            let login =
-                self.rules(name).and_then(|rules| self.shared_host(rules.global_auth.as_ref()?.server.as_ref()?));
-            let login = login.map(|host| shared_hosts::finding("spec.settings.globalAuth.url", &host));
+            let server = self.rules(name).and_then(|rules| rules.global_auth.as_ref()?.server.as_ref());
+            let login = server.and_then(|server| self.missing_assignment(server, &name.namespace));
+            let login = login.map(|missing| missing.finding("spec.settings.globalAuth.url"));
             Arc::make_mut(draft).findings.splice(..0, self.missing_requirements(name).into_iter().chain(login));
         }
         (output, draft)
@@ -258,10 +259,12 @@ impl OutputView for View<'_> {
         self.stages.aliases.get(key)
     }
 
-    fn shared_host(&self, server: &Server) -> Option<HostKey> {
-        let host: Domain = server.host.parse().ok()?;
-        self.reads(|| Key::SharedHost(host.clone()));
-        self.stages.shared_hosts.find(host)
+    fn missing_assignment(&self, server: &Server, sender: &str) -> Option<MissingAssignment> {
+        let hosts = login_hosts::hosts_of(server);
+        for host in &hosts {
+            self.reads(|| Key::LoginHost(host.clone()));
+        }
+        self.stages.login_hosts.find(&hosts, sender)
     }
 
     fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender> {

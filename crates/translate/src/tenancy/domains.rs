@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use config::Domain;
+use config::{AssignedHosts, Domain, HostPattern};
 
-use crate::objects::{DomainAssignment, StringMap, Tenancy, selects};
+use crate::objects::{DomainAssignment, Namespace, StringMap, Tenancy, selects};
 
 /// The entries of `tenancy.domains`, by their `host` and by their `domain`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -51,6 +51,18 @@ impl Domains {
         !name.starts_with('*') && (self.hosts.contains_key(host.as_written()) || self.domains.contains_key(name))
     }
 
+    /// Returns the entries in the form in which the proxies decide who may answer authentication requests.
+    pub(crate) fn for_proxies(&self) -> AssignedHosts {
+        let hosts = self.hosts.iter().map(|(host, entries)| (HostPattern::Host(host), entries));
+        let domains = self.domains.iter().map(|(domain, entries)| (HostPattern::Domain(domain), entries));
+        let mut table = AssignedHosts::default();
+        for (pattern, entries) in hosts.chain(domains) {
+            let listed = entries.iter().flat_map(|entry| &entry.namespaces).flat_map(|names| names.0.iter().cloned());
+            table.insert(pattern, Assignment::To(entries).is_explicit().then(|| listed.collect()));
+        }
+        table
+    }
+
     pub(crate) fn find(&self, host: &Domain) -> Assignment<'_> {
         let of_domain = || host.enclosing_domains().find_map(|domain| self.domains.get(domain));
         match self.hosts.get(host.as_written()).or_else(of_domain) {
@@ -75,6 +87,13 @@ impl Assignment<'_> {
             let allows_all = entry.namespaces.as_ref().is_some_and(|names| names.contains("*"));
             entry.host.is_some() || (entry.namespace_selector.is_none() && !allows_all)
         })
+    }
+
+    /// Returns whether the fleet's owner has decided who gets a host after the namespace `name`, whose object is
+    /// `namespace`. No selector matches a deleted namespace, but it may be created again.
+    pub(crate) fn overrides_reservation(self, name: &str, namespace: Option<&Namespace>) -> bool {
+        let is_excluded = |namespace: &Namespace| !self.allows(name, |_| Some(namespace.metadata.labels.clone()));
+        self.is_explicit() || namespace.is_some_and(is_excluded)
     }
 
     /// `labels` returns `None` for an unknown Namespace, which no selector matches.

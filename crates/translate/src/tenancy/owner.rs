@@ -1,7 +1,8 @@
 //! The first step of ownership gives a host to one namespace, for both APIs and all ports (ADR 0015).
 //!
-//! The namespace in the owner table keeps the host while it has a claim. Otherwise the oldest claim wins, unless a
-//! wildcard of another namespace was there first. Rejected objects count too, so a rejection never hands over a host.
+//! The namespace in the owner table keeps the host while it has a claim or a reservation. Otherwise the oldest claim
+//! wins, unless a wildcard of another namespace was there first. Rejected objects count too, so a rejection never hands
+//! over a host.
 
 use std::fmt;
 
@@ -11,6 +12,7 @@ use config::Domain;
 use super::claims::HostClaims;
 use super::domains::Assignment;
 use super::port_claims::{Claim, ClaimKind, ListenerId, PortClaims};
+use super::reservation::Reservation;
 use crate::collections::SmallSet;
 use crate::objects::{NamespacedName, ObjectId};
 use crate::owner_table::Row;
@@ -36,6 +38,8 @@ pub(crate) struct Owner {
 pub(crate) enum Conflict {
     /// Another namespace has the host because of `source`, which may claim only a `wildcard` above it.
     Owned { namespace: CompactString, source: ObjectId, wildcard: Option<Domain> },
+    /// Another namespace has released the host, or a wildcard above it.
+    Reserved(Reservation),
     /// `tenancy.domains` gives this host to other namespaces.
     Assigned(Domain),
     /// The fleet has `requireAssignment`, and no entry matches.
@@ -53,6 +57,14 @@ impl fmt::Display for Conflict {
                     Some(wildcard) => write!(f, "{}, which covers it", wildcard.as_written()),
                     None => f.write_str("it"),
                 }
+            }
+            Conflict::Reserved(Reservation { namespace, until, .. }) => {
+                let until = jiff::Timestamp::from_second((*until).into()).unwrap_or_default();
+                write!(
+                    f,
+                    "it is reserved until {until} for namespace {namespace}, which has released it, unless the fleet's \
+                     tenancy.domains assigns it"
+                )
             }
             Conflict::Assigned(host) => {
                 write!(f, "the fleet's tenancy.domains assigns {} to other namespaces", host.as_written())
@@ -84,13 +96,16 @@ impl Owner {
         Conflict::Owned { namespace: self.namespace.clone(), source, wildcard: wildcard.cloned() }
     }
 
-    /// Returns whether the names below this `wildcard` belong to its owner too. Below a public suffix such as `org` or
-    /// `co.uk`, they are registered by unrelated parties.
+    /// Returns whether the names below this `wildcard` belong to its owner too.
     pub(crate) fn covers_names_below(&self, wildcard: &Domain) -> bool {
-        let Some((_, domain)) = wildcard.as_str().split_once('.') else { return false };
-        let is_public = psl::suffix(domain.as_bytes()).is_some_and(|suffix| suffix.is_known() && suffix == domain);
-        self.is_assigned || !is_public
+        !wildcard.is_any() && (self.is_assigned || !is_for_public_suffix(wildcard))
     }
+}
+
+/// Returns whether the names below a wildcard are registered by unrelated parties, as those below `org` or `co.uk` are.
+pub(crate) fn is_for_public_suffix(wildcard: &Domain) -> bool {
+    let Some((_, domain)) = wildcard.as_str().split_once('.') else { return true };
+    psl::suffix(domain.as_bytes()).is_some_and(|suffix| suffix.is_known() && suffix == domain)
 }
 
 /// A claim that can make `namespace` the owner.
@@ -142,18 +157,39 @@ pub(crate) struct Wildcard<'a> {
     pub(crate) row: Option<&'a Row>,
 }
 
-/// Decides the owner. `row` is from the owner table, and `wildcards` are ordered from the most specific.
+/// What the owner table says of a host.
+#[derive(Clone, Copy)]
+pub(crate) struct History<'a> {
+    pub(crate) row: Option<&'a Row>,
+    /// The reservation of the host, or else that of the wildcard above it.
+    pub(crate) reservation: Option<&'a Reservation>,
+}
+
+/// Decides the owner. `wildcards` are ordered from the most specific.
 pub(crate) fn decide(
     host: &Domain,
     mut candidates: Vec<Candidate<'_>>,
-    row: Option<&Row>,
+    History { row, reservation }: History<'_>,
     wildcards: &[Wildcard<'_>],
     assignment: Assignment<'_>,
     is_allowed: &dyn Fn(&str) -> bool,
 ) -> Ownership {
     let is_assigned = matches!(assignment, Assignment::To(_));
-    let holder = row.filter(|row| !is_overtaken(row, wildcards)).map(|row| &*row.namespace);
+    let is_reserved = |row: &Row| reservation.is_some_and(|reservation| reservation.namespace == row.namespace);
+    let holder = row.filter(|row| is_reserved(row) || !is_overtaken(row, wildcards)).map(|row| &*row.namespace);
     candidates.retain(|candidate| is_allowed(candidate.namespace));
+
+    // Once the holder is back, the claims of others are an ordinary conflict.
+    let is_back =
+        row.is_some_and(|row| is_reserved(row) && candidates.iter().any(|one| one.namespace == row.namespace));
+    if let Some(reservation) = reservation
+        && !is_back
+    {
+        candidates.retain(|one| reservation.admits(one.namespace, &one.claim));
+        if candidates.is_empty() {
+            return Err(Conflict::Reserved(reservation.clone()));
+        }
+    }
 
     let may_win = |one: &&Candidate<'_>| is_assigned || holder == Some(one.namespace) || !is_covered(one, wildcards);
     // The smallest key wins. An explicit claim takes the catch-all from a default backend that only implies it.
@@ -182,7 +218,7 @@ pub(crate) fn decide(
     Ok(owner_of(winner, &candidates, is_assigned))
 }
 
-/// Returns whether a row was released and the wildcard of another namespace serves its name now. Such a row must not
+/// Returns whether a row was released, and the wildcard of another namespace serves its name now. Such a row must not
 /// take the name back.
 fn is_overtaken(row: &Row, wildcards: &[Wildcard<'_>]) -> bool {
     let mut holders = wildcards.iter().filter_map(|wildcard| wildcard.row);

@@ -28,7 +28,7 @@ pub(crate) struct Claim {
     /// a host by means of an old route.
     since: i64,
     pub(crate) kind: ClaimKind,
-    created: i64,
+    pub(super) created: i64,
     pub(crate) source: ObjectId,
 }
 

@@ -13,6 +13,7 @@ use super::domains::Assignment;
 use super::host_grants::Grants;
 use super::owner::{Conflict, Owner, Ownership};
 use super::port_claims::{Claim, ClaimKind, ListenerClaim, ListenerId, PortClaims, RouteGroup};
+use super::reservation::Reservation;
 use crate::collections::SmallMap;
 use crate::objects::ObjectId;
 use crate::owner_table::Scope;
@@ -33,6 +34,14 @@ impl HostOwners {
 
     pub(crate) fn port(&self, port: ListenerName) -> Option<&PortOwner> {
         Some(&self.ports.get(&port)?.1)
+    }
+
+    /// Returns the claim that has won one of [`HostOwners::rows`].
+    pub(crate) fn claim_of_row(&self, scope: Scope) -> Option<&Claim> {
+        match scope {
+            Scope::Routes(port) => self.port(port)?.route_owner.as_ref(),
+            _ => Some(&self.scopes.get(&scope)?.as_ref().as_ref().ok()?.claim),
+        }
     }
 
     /// Returns the rows for the owner table, each with its namespace.
@@ -62,7 +71,7 @@ pub(crate) struct PortOwner {
     pub(crate) route_owner: Option<Claim>,
     /// Whether unmatched requests may fall only to wider routes of the same namespaces.
     pub(crate) is_exclusive: bool,
-    /// See [`super::shared_hosts`].
+    /// Whether namespaces that nobody has named may add routes. See [`config::RouteAction::shared_host`].
     pub(crate) is_shared: bool,
     /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
     pub(crate) stream_route: Option<ObjectId>,
@@ -141,6 +150,10 @@ pub(crate) struct Contest<'a> {
     pub(crate) wider: Vec<Wider<'a>>,
     /// The namespace in the owner table for the routes of this port.
     pub(crate) route_holder: Option<&'a str>,
+    /// The reservation that follows if that namespace has no such routes.
+    pub(crate) route_reservation: Option<&'a Reservation>,
+    /// The reservation of the host itself, which is protected even without an owner.
+    pub(crate) reservation: Option<&'a Reservation>,
     /// Set for a host that `tenancy.domains` names, which is protected even without an owner.
     pub(crate) assignment: Option<Assignment<'a>>,
     /// Whether this is the HTTP or HTTPS port of the fleet, which clients and CAs try by default.
@@ -358,6 +371,13 @@ impl<'a> Contest<'a> {
         // Unless namespaces share the catch-all, only one has routes on it, and gets a row in the owner table.
         let Grants { shares_hosts, has_one_gateway, .. } = *self.grants;
         let has_row = self.domain.is_any() && !has_one_gateway && (first.is_stream || !shares_hosts);
+        if has_row
+            && let Some(reservation) = self.route_reservation
+            && served.iter().all(|(group, _)| group.namespace != reservation.namespace)
+        {
+            served.retain(|(group, claim)| reservation.admits(&group.namespace, claim));
+            port.refusal = Conflict::Reserved(reservation.clone());
+        }
         if has_row && let Some(owner) = self.route_owner(&served) {
             served.retain(|(group, _)| group.namespace == owner.namespace());
             let source = owner.source.clone();
@@ -395,6 +415,7 @@ impl<'a> Contest<'a> {
         let reaches_others = match (self.grants.ownership, self.assignment) {
             (Ok(_), _) if self.grants.is_open_to_all() => false,
             (Ok(_), _) => self.reaches_others(&|namespace| self.grants.is_trusted(namespace)),
+            (Err(_), _) if self.reservation.is_some() => self.reserved_host_reaches_others(),
             // The namespaces of wider hosts are not among those whose labels this unit reads.
             (Err(_), Some(assignment)) => self.reaches_others(&|namespace| assignment.allows(namespace, |_| None)),
             (Err(_), None) => false,
@@ -409,6 +430,21 @@ impl<'a> Contest<'a> {
             Some(wider) => Some(Fallback::TrustedRoutes(wider.domain.clone())),
             None => Some(Fallback::Nothing),
         }
+    }
+
+    /// Returns whether a wildcard or catch-all that the reservation does not admit would get the requests.
+    fn reserved_host_reaches_others(&self) -> bool {
+        if self.grants.shares_hosts {
+            return false;
+        }
+        let Some(reservation) = self.reservation else { return false };
+        let next = self.wider.iter().find_map(|wider| wider.port.winner.as_ref());
+        let is_admitted = |namespace: &str| {
+            let is_next =
+                |next: &Winner| next.claim.namespace() == namespace && reservation.admits(namespace, &next.claim);
+            reservation.namespace == namespace || next.is_some_and(is_next)
+        };
+        self.reaches_others(&is_admitted)
     }
 
     /// Returns whether a namespace that is not trusted would get the requests, or decide what happens to them.
@@ -426,7 +462,8 @@ impl<'a> Contest<'a> {
             }
 
             // The owner may have delegated a wildcard of its own.
-            let is_own = !domain.is_any() && self.grants.is_owner(namespace);
+            let is_reserved = self.reservation.is_some_and(|reservation| reservation.namespace == namespace);
+            let is_own = !domain.is_any() && (self.grants.is_owner(namespace) || is_reserved);
             if !is_own && (port.recipients.len() > 1 || !port.recipients.iter().all(|one| is_trusted(one))) {
                 return true;
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::classes::Classes;
+use super::lookup::LoginUrl;
 use crate::cluster::{Change, ClusterState, FleetSettings, Settings};
 use crate::ingress::annotations::{self, Annotations, Rejection};
 use crate::ingress::parse::{self, Parsed};
@@ -34,6 +35,7 @@ pub(super) struct Checked {
     pub(super) is_undecodable: bool,
     /// Set for an Ingress whose class has a fleet.
     pub(super) ingress: Option<(Ingress, Parsed)>,
+    pub(super) logins: Vec<LoginUrl>,
 }
 
 impl FromIterator<Finding> for Checked {
@@ -53,7 +55,7 @@ pub(super) fn check(classes: &Classes, object: Value) -> Checked {
     match Object::from_value(object) {
         Ok(Object::Ingress(object)) => ingress(classes, object),
         Ok(Object::FleetTemplate(object)) => template(&object),
-        Ok(object) => in_isolation(object),
+        Ok(object) => Checked { logins: LoginUrl::of_own_kind(&object), ..in_isolation(object) },
         Err(DecodeError::Invalid { field, value, why, .. }) if is_own_kind => {
             Checked::from_iter([Finding::warning(reasons::REJECTED, field, format!("{value}: {why}"))])
         }
@@ -117,6 +119,7 @@ fn ingress(classes: &Classes, ingress: Ingress) -> Checked {
     let mut checked: Checked = findings.chain(path_faults(&parsed)).chain(server_faults(&parsed, prefix)).collect();
     checked.warnings.retain(|warning| conditional.iter().all(|other| other.field != warning.field));
     checked.warnings.splice(0..0, conditional);
+    checked.logins.extend(LoginUrl::of_ingress(&parsed, prefix));
     Checked { ingress: Some((ingress, parsed)), ..checked }
 }
 

@@ -5,6 +5,7 @@
 
 mod checks;
 mod classes;
+mod lookup;
 mod references;
 mod rollback;
 mod served;
@@ -15,7 +16,8 @@ use serde_json::{Value, json};
 
 use self::checks::Checked;
 pub use self::classes::Classes;
-pub use self::references::{Lookup, References};
+pub use self::lookup::{Lookup, References};
+use self::references::{IngressLookup, IngressReferences};
 use crate::model::Finding;
 
 /// The maximum size of a request in bytes, including the previous version of the object.
@@ -58,12 +60,14 @@ pub struct Response {
 impl Response {
     /// Adds the warnings about missing objects and lost hosts. Denies the hosts of other namespaces' domains, and an
     /// update for which the fleet would reject a served Ingress.
-    pub fn complete(&mut self, lookup: Lookup) {
-        self.faults.extend(messages(lookup.faults().chain(lookup.new_rejections())));
+    pub fn complete(&mut self, Lookup { ingress, logins }: Lookup) {
+        if let Some(ingress) = &ingress {
+            self.faults.extend(messages(ingress.faults().chain(ingress.new_rejections())));
+        }
+
         // The cache may not have an object yet that the same `kubectl apply` has just written.
-        let findings = lookup.findings().into_iter().map(|finding| Finding {
-            message: format!("as last seen by the controller, {}", finding.message),
-            ..finding
+        let findings = logins.into_iter().chain(ingress.into_iter().flat_map(IngressLookup::findings)).map(|finding| {
+            Finding { message: format!("as last seen by the controller, {}", finding.message), ..finding }
         });
         self.warnings.extend(messages(findings));
         self.warnings.truncate(MESSAGES_MAX);
@@ -82,7 +86,7 @@ impl Response {
 
 /// Reviews a request. Returns `None` if `body` is not an AdmissionReview or exceeds [`REQUEST_BYTES_MAX`].
 ///
-/// An allowed Ingress of our classes also has [`References`], which only an authenticated client may have looked up.
+/// An allowed object may also have [`References`], which only an authenticated client may have looked up.
 pub fn review(classes: &Classes, body: &[u8]) -> Option<(Response, Option<References>)> {
     if body.len() > REQUEST_BYTES_MAX {
         return None;
@@ -97,10 +101,11 @@ pub fn review(classes: &Classes, body: &[u8]) -> Option<(Response, Option<Refere
         return Some((Response { uid, ..Response::default() }, None));
     }
     let of_rollback = rollback::warning(&old_object, &object).map(str::to_owned);
-    let Checked { faults, warnings, ingress, .. } = checks::check(classes, object.clone());
+    let Checked { faults, warnings, ingress, logins, .. } = checks::check(classes, object.clone());
     let (added, kept) = update::partition(classes, faults, object, &old_object);
     let references = if added.is_empty() {
-        ingress.map(|(ingress, parsed)| References::new(ingress, parsed, checks::check(classes, old_object).ingress))
+        let previous = || checks::check(classes, old_object).ingress;
+        References::new(ingress.map(|(ingress, parsed)| IngressReferences::new(ingress, parsed, previous())), logins)
     } else {
         None
     };

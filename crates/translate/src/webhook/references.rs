@@ -1,6 +1,6 @@
 //! The references of an Ingress are looked up in the engine, to warn of missing objects and lost hosts.
 //!
-//! A warning says no more than the Events of the Ingress would. Of a Secret or ConfigMap, a [`Lookup`] holds only
+//! A warning says no more than the Events of the Ingress would. Of a Secret or ConfigMap, a [`IngressLookup`] holds only
 //! whether it exists, and of another namespace only whether it owns a host and what it grants to this one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +34,7 @@ const LOOKUPS_MAX: usize = 256;
 
 /// An Ingress and the objects that it refers to.
 #[derive(Debug)]
-pub struct References {
+pub(super) struct IngressReferences {
     ingress: Ingress,
     parsed: Parsed,
     /// All are in the namespace of the Ingress.
@@ -45,10 +45,10 @@ pub struct References {
     previous: Option<Ingress>,
 }
 
-/// What the engine has for [`References`].
+/// What the engine has for [`IngressReferences`].
 #[derive(Debug)]
-pub struct Lookup {
-    references: References,
+pub(super) struct IngressLookup {
+    references: IngressReferences,
     settings: Settings,
     fleet: (FleetName, FleetState),
     services: Vec<Arc<Object>>,
@@ -59,15 +59,15 @@ pub struct Lookup {
     forbidden_hosts: Vec<(HostKey, Field)>,
 }
 
-impl References {
-    pub(super) fn new(ingress: Ingress, parsed: Parsed, previous: Option<(Ingress, Parsed)>) -> References {
+impl IngressReferences {
+    pub(super) fn new(ingress: Ingress, parsed: Parsed, previous: Option<(Ingress, Parsed)>) -> IngressReferences {
         let previous_hosts = previous.iter().flat_map(|(_, parsed)| parsed.domains.keys().cloned()).collect();
         let previous = previous.map(|(ingress, _)| ingress);
         let services = parsed.routes().filter_map(|route| Some(Key::Backend(route.service.as_ref()?.0.clone())));
         let direct = services.chain(parsed.secrets().map(Key::Certificate));
         let objects = direct.chain(annotation_reads(&parsed)).filter_map(Key::into_referenced_object);
         let objects: BTreeSet<_> = objects.filter(|id| id.key().namespace == parsed.key.namespace).collect();
-        References {
+        IngressReferences {
             ingress,
             parsed,
             objects: objects.into_iter().take(LOOKUPS_MAX).collect(),
@@ -78,7 +78,7 @@ impl References {
 
     /// Does a bounded number of hash table lookups. Returns `None` if the engine does not have the fleet of the
     /// Ingress, as before the initial sync.
-    pub fn look_up(self, engine: &Engine) -> Option<Lookup> {
+    pub(super) fn look_up(self, engine: &Engine) -> Option<IngressLookup> {
         let cluster = engine.cluster();
         let stages = engine.stages();
         let name = class::fleet_name(cluster, &self.ingress)?;
@@ -116,7 +116,7 @@ impl References {
         });
         let grants = namespaces.flat_map(|to| cluster.grants(&self.parsed.key.namespace, &to));
         let grants = grants.take(LOOKUPS_MAX).cloned().collect();
-        Some(Lookup {
+        Some(IngressLookup {
             references: self,
             settings,
             fleet: (name, state.clone()),
@@ -142,7 +142,7 @@ fn loses(stages: &Stages, rules: &Rules, key: &HostKey, namespace: &str) -> bool
         && wildcard.is_some_and(|owner| owner.namespace != namespace)
 }
 
-impl Lookup {
+impl IngressLookup {
     /// Returns the hosts that the Ingress adds although `tenancy.domains` does not allow them.
     pub(super) fn faults(&self) -> impl Iterator<Item = Finding> {
         self.forbidden_hosts.iter().map(|(key, field)| {
@@ -157,14 +157,15 @@ impl Lookup {
 
     /// Returns why the fleet would stop serving the Ingress after an update.
     pub(super) fn new_rejections(&self) -> Vec<Finding> {
-        let References { ingress, previous, .. } = &self.references;
+        let IngressReferences { ingress, previous, .. } = &self.references;
         previous.as_ref().map(|previous| served::faults(&self.fleet, previous, ingress)).unwrap_or_default()
     }
 
     /// Runs the stages of translation that resolve references, and keeps the findings about what is missing.
     pub(super) fn findings(self) -> Vec<Finding> {
-        let Lookup { references, settings, fleet: (name, fleet), services, missing, grants, lost_hosts, .. } = self;
-        let References { ingress, mut parsed, .. } = references;
+        let IngressLookup { references, settings, fleet: (name, fleet), services, missing, grants, lost_hosts, .. } =
+            self;
+        let IngressReferences { ingress, mut parsed, .. } = references;
         let Some(rules) = fleet.rules() else { return Vec::new() };
         parsed.fleet = Some(name);
         parsed.acme = parsed.acme_hosts(&settings, rules, &ingress.metadata.annotations).map(Box::new);

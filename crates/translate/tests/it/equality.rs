@@ -204,7 +204,7 @@ fn the_first_delta_holds_everything() {
     let fleet = delta.fleets.values().next().unwrap();
     assert_eq!(
         fleet.puts.iter().map(|r| r.id.to_string()).collect::<Vec<_>>(),
-        ["listener/tcp/443", "listener/tcp/80"]
+        ["listener/tcp/443", "listener/tcp/80", "policy/scalws/default/fleet-assignments"]
     );
     assert!(engine.apply(Vec::new()).is_empty());
 }

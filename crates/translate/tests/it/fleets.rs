@@ -104,7 +104,11 @@ fn a_class_may_name_a_fleet_that_comes_later() {
     let delta = apply(&mut engine, "third", vec![fleet("third", Some((81, 444)))]);
     let kinds: Vec<Kind> = delta.puts.iter().map(|resource| resource.id.kind).collect();
     assert_eq!(kinds.iter().filter(|kind| **kind == Kind::Host).count(), 2, "on both listeners: {kinds:?}");
-    assert_eq!((kinds.len(), delta.ended), (2 + 2 + 1 + 1, false), "listeners, hosts, a fragment, a pool");
+    assert_eq!(
+        (kinds.len(), delta.ended),
+        (2 + 2 + 1 + 1 + 1, false),
+        "listeners, hosts, a fragment, a pool, assignments"
+    );
     assert_eq!(served(&engine.translation(), "late"), Served::Full);
     assert_eq!(fleet_status(&engine.translation(), "third"), (Served::Full, vec![]));
 }
@@ -118,7 +122,7 @@ fn deleting_a_fleet_sends_no_removals() {
     assert_eq!(served(&engine.translation(), "second-0"), Served::Full);
     assert!(!engine.cluster().fleets().contains_key(&named("first")));
     let again = apply(&mut engine, "first", vec![fleet("first", None)]);
-    assert_eq!(again.puts.len(), 2 + 3 * 3 + 1, "all of it comes again");
+    assert_eq!(again.puts.len(), 2 + 3 * 3 + 1 + 1, "all of it comes again");
 }
 
 #[test]
@@ -231,8 +235,8 @@ fn a_fleet_of_the_command_line_takes_the_ports_of_its_object_unless_they_are_fix
         engine.apply(vec![object()]);
         let translation = engine.translation();
         let fleet = &translation.fleets[&FleetName::new("scalws", "default")];
-        let names: Vec<String> = fleet.resources.keys().map(|id| id.name.to_string()).collect();
-        assert_eq!(names, expected);
+        let listeners = fleet.resources.keys().filter(|id| id.kind == Kind::Listener);
+        assert_eq!(Vec::from_iter(listeners.map(|id| id.name.to_string())), expected);
         let id =
             ObjectRef { kind: "ProxyFleet".to_owned(), namespace: "scalws".to_owned(), name: "default".to_owned() };
         let notes: Vec<_> = translation.drafts[&translate::ObjectId::of(&id).unwrap()]

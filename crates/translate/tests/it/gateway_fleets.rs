@@ -195,7 +195,11 @@ fn a_gateway_without_a_usable_listener_gets_no_objects_but_its_proxies_lose_thei
     fixture.put([gateway("a/web", 0, &json!({"listeners": [{"name": "x", "port": 1, "protocol": "x.io/Y"}]}))]);
     assert!(fixture.infrastructure("a/web").unwrap_err().starts_with("ListenersNotValid"));
     let kinds: Vec<_> = fixture.0.translation().fleets[&fleet].resources.keys().map(|id| id.kind).collect();
-    assert_eq!(kinds, [config::Kind::Listener], "a fleet without resources would not be published");
+    assert_eq!(
+        kinds,
+        [config::Kind::Listener, config::Kind::Policy],
+        "a fleet without resources would not be published"
+    );
 }
 
 #[test]

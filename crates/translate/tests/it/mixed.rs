@@ -342,7 +342,7 @@ fn the_engine_matches_the_full_translation() {
 }
 
 /// Returns the response to each request. The routes of a name are also delegated if its owner has a listener for it on
-/// any port (`docs/reference/tenancy.md#grants`), which the proxy cannot tell. Those of an Ingress never are.
+/// any port (`docs/reference/hosts.md#grants`), which the proxy cannot tell. Those of an Ingress never are.
 fn baseline(engine: &Engine, cluster: &Cluster) -> Vec<(Request<'static>, Response)> {
     let covers = |hostname: &str, name: &str| {
         hostname == name || hostname.starts_with('*') && name.ends_with(hostname.trim_start_matches('*'))

@@ -1,4 +1,5 @@
-# The routes of a host that namespaces share deny the requests for authentication and keys.
+# The routes of a shared host deny the requests for authentication and keys. Those of any other unassigned host deny
+# the requests of other namespaces.
 services: {a/web: [10.0.0.1], b/web: [10.0.0.2]}
 stories:
   every URL on a shared host gets a warning, and takes no path from anybody:
@@ -66,7 +67,7 @@ stories:
       actions:
         "**.x.io:80 id.x.io prefix /": {sharedHost: true}
         "**.x.io:80 assigned.x.io prefix /": {sharedHost: null}
-      findings: [RoutePolicy/b/open Warning AuthHostShared]
+      findings: [RoutePolicy/b/open Warning AuthHostShared, RoutePolicy/b/own Warning AuthHostShared]
 
   a wildcard is shared if ListenerSets of other namespaces can take the names below it:
     gatewayApi:

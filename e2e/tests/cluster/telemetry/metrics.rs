@@ -265,6 +265,8 @@ fn mistakes(fixture: &TelemetryFixture) -> Result<()> {
     fixture.is("scalws_controller_rollout_stalled reason=SettingInvalid", 1)?;
     plane.apply(&format!("{fleet}  settings: {{tenancy: {{budget: {{fleetBytes: 1024}}}}}}\n"))?;
     fixture.rises("scalws_controller_budget_used_ratio")?;
+    plane.apply(&format!("{fleet}  settings: {{tenancy: {{hostReservationSeconds: 0}}}}\n"))?;
+    takeover(fixture)?;
     plane.apply(fleet)?;
     fixture.is("scalws_controller_rollout_stalled", 0)?;
 
@@ -275,6 +277,18 @@ fn mistakes(fixture: &TelemetryFixture) -> Result<()> {
          spec: {controller: scalws.io/ingress-controller}}",
     )?;
     fixture.is("scalws_controller_deletions_unconfirmed", 0)
+}
+
+fn takeover(fixture: &TelemetryFixture) -> Result<()> {
+    let plane = &fixture.environment.plane;
+    plane.kubectl(&["create", "namespace", "waiting"])?;
+    for namespace in [NAMESPACE, "waiting"] {
+        plane.apply(&ingress(namespace, "contested", "contested.test", "web", 80))?;
+    }
+    fixture.rises("scalws_controller_findings reason=HostConflict")?;
+    plane.kubectl(&["delete", "ingress/contested", "--namespace", NAMESPACE])?;
+    fixture.rises("scalws_controller_host_takeover_timestamp_seconds")?;
+    plane.kubectl(&["delete", "ingress/contested", "--namespace", "waiting"]).map(drop)
 }
 
 fn controller_failures(fixture: &mut TelemetryFixture) -> Result<()> {

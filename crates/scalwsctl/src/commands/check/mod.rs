@@ -10,6 +10,7 @@ use std::time::SystemTime;
 
 use anyhow::Result;
 use serde::Serialize;
+use status::OwnerStatus;
 
 use super::foreign_policies::FIX;
 use crate::cli::Format;
@@ -101,8 +102,23 @@ pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) ->
         None => {}
     }
     findings.extend(controllers::evaluate(snapshot, target, now));
+    // A leader that cannot list the hosts has paused or is starting, which the checks above report.
+    findings.extend(snapshot.hosts.iter().flatten().flatten().filter_map(contested_host));
     findings.extend(snapshot.policies.iter().flat_map(foreign_policies));
     findings
+}
+
+/// Warns of a host that a waiting claim would get once its owner has released it.
+fn contested_host(host: &OwnerStatus) -> Option<Finding> {
+    if host.assigned || host.host.is_empty() {
+        return None;
+    }
+    let waiting = host.waiting.first()?;
+    let state = host.owner.as_ref().map(|owner| format!("it belongs to namespace {owner}")).or(host.refusal.clone())?;
+    let message =
+        format!("{waiting} is waiting for the unassigned host {} of fleet {}; {state}", host.host, host.fleet);
+    let fix = "delete that claim, or assign the host in spec.settings.tenancy.domains; see `scalwsctl hosts --pin`";
+    Some(Check("hosts").warning(message, fix))
 }
 
 fn foreign_policies(search: &policies::Search) -> Vec<Finding> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use http::Method;
 use serde_json::Value;
-use status::Overview;
+use status::{Overview, OwnerStatus};
 
 use super::{policies, rbac};
 use crate::client::cluster::{CHART_SELECTOR, Cluster, Installation, text};
@@ -28,6 +28,8 @@ pub(crate) struct Snapshot {
     pub replicas: Vec<(String, Fetched<Replica>)>,
     /// The leader's overview.
     pub overview: Option<Fetched<Overview>>,
+    /// The owners of the hosts, if the leader is reachable.
+    pub hosts: Option<Fetched<Vec<OwnerStatus>>>,
     /// The foreign policies in a cluster whose leader is reachable.
     pub policies: Option<policies::Search>,
 }
@@ -79,6 +81,9 @@ impl Snapshot {
             snapshot.replicas = vec![("controller".to_owned(), replica(Ok(connection)).await)];
         }
         snapshot.overview = Some(with_timeout("the leader", controller.overview()).await);
+        if matches!(snapshot.overview, Some(Ok(_))) {
+            snapshot.hosts = Some(with_timeout("the leader", controller.owners()).await);
+        }
         if let (Target::Cluster(cluster), Some(Ok(_))) = (target, &snapshot.overview) {
             snapshot.policies = Some(policies::search(cluster, &mut controller).await);
         }

@@ -75,6 +75,7 @@ fn condition(Condition { any_of, otherwise }: &Condition) -> String {
         Need::NoCertificate => "it presents none",
         Need::Subject => "the subject of the client's certificate matches",
         Need::WithinLimits => "the client is within the limits",
+        Need::NoMatchingRule => "no rule matches the verified identity",
         Need::Password => "the username and password are valid",
         Need::Session => "the user has logged in",
         Need::Token => "the bearer token is valid",

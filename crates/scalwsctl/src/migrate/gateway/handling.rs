@@ -209,6 +209,7 @@ impl Handler<'_> {
             info,
             tls: info.https,
             subrequests: &[],
+            responder: None,
             blocked: &router::Networks::default(),
             body_length: None,
         };
@@ -234,6 +235,7 @@ impl Handler<'_> {
                 | Check::Limits(_)
                 | Check::LimitsAfterAccess(_)
                 | Check::Preflight
+                | Check::DeferredRules(_)
                 | Check::Rules(_) => {}
             }
         }

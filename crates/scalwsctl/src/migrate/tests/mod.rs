@@ -516,3 +516,21 @@ fn objects_that_query_the_metrics_of_ingress_nginx_need_a_decision() {
         assert_eq!(reported(&assess_with(&inventory, &of_a, None, false), "nginx-metrics"), None);
     }
 }
+
+#[test]
+fn a_login_host_that_other_namespaces_use_is_assigned_in_the_values() {
+    let url = "https://sso.test/auth";
+    let login = ingress("platform/sso", "sso.test/", &[]);
+    let app = |name| ingress(name, "h.test/", &[("auth-url", url)]);
+    let global = config_map("ingress-nginx-controller", json!({"global-auth-url": url}));
+    let entries = json!([{"host": "sso.test", "namespaces": ["platform"]}]);
+    for (user, wanted) in [(app("a/app"), &entries), (global, &entries), (app("platform/app"), &Value::Null)] {
+        let report = report(&[login.clone(), user]);
+        assert_eq!(&report.values["fleet"]["settings"]["tenancy"]["domains"], wanted);
+        assert!(report.objects.iter().all(|object| object.result != Refused), "{}", text(&report, true));
+    }
+
+    let edited = assess(&inventory(&[login, app("a/app")]), Some(json!({})));
+    assert!(edited.objects.iter().any(|object| object.result == Refused));
+    assert!(text(&edited, true).contains("tenancy.domains"));
+}

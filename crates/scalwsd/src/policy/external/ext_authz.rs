@@ -8,7 +8,6 @@ use config::text::changeable_header;
 use config::{ExtAuthz, FragmentName, Piece, Template};
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Version};
-use router::subrequest::Purpose;
 use router::{EarlyResponse, Reason, RequestInfo};
 use tokio::time::Instant;
 
@@ -49,12 +48,11 @@ impl External {
         let BodyStart { data: body, is_complete } = read_body(settings, pool, namespace, input, body).await?;
         let size = if is_complete { Some(body.len() as u64) } else { length };
 
-        let reserved = [&auth_output.reserved[..], &auth_output.claim_names].concat();
         // A gRPC service reads the URL and method from attributes, so it can inspect the headers that could spoof them.
         let mut sanitized = if settings.grpc {
-            forwarded_headers(input.info.headers.clone(), input, &reserved, &mut auth_output.id)
+            forwarded_headers(input.info.headers.clone(), input, &auth_output.claim_names, &mut auth_output.id)
         } else {
-            sanitized_headers(input, &reserved, &mut auth_output.id)
+            sanitized_headers(input, &auth_output.claim_names, &mut auth_output.id)
         };
         auth_output.apply_edits(&mut sanitized);
         auth_output.set_identity(&mut sanitized);
@@ -65,6 +63,12 @@ impl External {
         edits.set(PARTIAL_BODY, if settings.body_bytes > 0 { Some(is_partial) } else { None });
         edits.apply(&mut headers);
         input.info.budget.check()?;
+
+        // The headers stay in memory between the calls, and a gRPC message has another copy of them.
+        if !input.charge.admits_head(2 * edits.memory()) {
+            return Err(Denial::overloaded());
+        }
+        let _expanded_memory = input.charge.reserve_head(edits.memory());
 
         let written = input.info.target;
         let query = written.find('?').map_or("", |at| &written[at..]);
@@ -81,7 +85,7 @@ impl External {
                 let id = auth_output.id.as_ref().map_or(&[][..], HeaderValue::as_bytes);
                 let request =
                     CheckRequest { info: &info, source: input.source, host: &host, namespace, id, body: &body, size };
-                evaluate(call(pool, request.encode(), input, deadline).await?, &sanitized)?
+                evaluate(call(pool, &self.policy.namespace, request.encode(), input, deadline).await?, &sanitized)?
             } else {
                 self.over_http(pool, &PolicyInput { info, ..*input }, &host, body.clone(), deadline).await?
             };
@@ -90,7 +94,6 @@ impl External {
 
         let Allowed { edits, for_client } = first.unwrap_or_default();
         auth_output.authorized_by.push(Arc::clone(&self.policy));
-        auth_output.reserved.extend_from_slice(&self.response_headers);
         // The service has not seen the client's value.
         auth_output.edits.extend([HeaderEdits::removing(&[PARTIAL_BODY]), edits]);
         for Header { name, value, .. } in for_client {
@@ -112,10 +115,10 @@ impl External {
         info.budget.check()?;
         subrequest_path(&target, info)?;
 
-        let request = Request::builder().method(info.method).uri(&target).header(HOST, host);
+        let request = Request::builder().method(info.method).uri(target).header(HOST, host);
         let mut request = request.header(CONTENT_LENGTH, body.len()).body(body).map_err(failed)?;
         request.headers_mut().extend(info.headers.clone());
-        source.mark_subrequest(request.headers_mut(), Purpose::Authentication);
+        source.mark_authentication(request.headers_mut(), &self.policy.namespace);
 
         let response = pool.send(request, deadline - Instant::now()).await.map_err(failed)?;
         let (response, body) = for_client(response).into_parts();
@@ -154,8 +157,9 @@ async fn read_body(
     body: &mut UnreadBody,
 ) -> Result<BodyStart, Denial> {
     let is_empty = body.length() == Some(0);
-    // The client of a streaming call may wait for a response before it sends anything more.
-    let may_stream = input.source.version == Version::HTTP_2 && has_grpc_type(input.info.headers);
+    // The client of a streaming call may wait for a response before it sends anything more. Any client can claim that.
+    let is_grpc = input.source.version == Version::HTTP_2 && has_grpc_type(input.info.headers);
+    let may_stream = is_grpc && input.has_http2_backend;
     if is_empty || settings.body_bytes == 0 || (settings.partial_body && may_stream) {
         return Ok(BodyStart { data: Bytes::new(), is_complete: is_empty });
     }
@@ -205,9 +209,10 @@ fn denial(status: StatusCode, headers: &HeaderMap, body: Bytes) -> Denial {
     }
 }
 
-/// Makes the unary gRPC call.
+/// Makes the unary gRPC call for a policy of `namespace`.
 async fn call(
     pool: &Pool,
+    namespace: &str,
     mut message: Vec<u8>,
     input: &PolicyInput<'_>,
     deadline: Instant,
@@ -218,7 +223,7 @@ async fn call(
     let framed = input.charge.reserve(message.len() as u64).move_to(message);
     let request = Request::post(envoy::CHECK_PATH).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");
     let mut request = request.body(framed).map_err(failed)?;
-    input.source.mark_subrequest(request.headers_mut(), Purpose::Authentication);
+    input.source.mark_authentication(request.headers_mut(), namespace);
 
     let (response, body) = pool.send(request, deadline - Instant::now()).await.map_err(failed)?.into_parts();
     let (body, trailers) = body.read_to_end(RESPONSE_BYTES_MAX, input.charge).await.map_err(failed)?;

@@ -20,7 +20,6 @@ use http::header::{
     WWW_AUTHENTICATE,
 };
 use http::{Method, Request, StatusCode};
-use router::subrequest::Purpose;
 use router::{Reason, RequestInfo};
 
 use self::cache::Cache;
@@ -47,7 +46,7 @@ pub(super) struct External {
     method: Method,
     /// The defaults, then the policy's headers. The last value for a name wins, and empty values are omitted.
     request_headers: Box<[(HeaderName, Template)]>,
-    pub(super) response_headers: Box<[HeaderName]>,
+    response_headers: Box<[HeaderName]>,
     signin: Option<UrlTemplate>,
     always_set_cookie: bool,
     cache: Option<Box<Cache>>,
@@ -76,8 +75,6 @@ pub(super) struct AuthOutput {
     pub(super) id: Option<HeaderValue>,
     /// Headers for the backend from tokens and `auth-url` services. They override `edits`.
     identity: Vec<(HeaderName, HeaderValue)>,
-    /// The headers that the services called so far may set. Later services do not get the client's values.
-    reserved: Vec<HeaderName>,
     /// The headers that carry claims in any of the route's policies. No service gets the client's values.
     pub(super) claim_names: Vec<HeaderName>,
     /// The changes made by a route's filters and by their services, in order.
@@ -198,7 +195,6 @@ impl External {
             }
         }
 
-        auth_output.reserved.extend_from_slice(&self.response_headers);
         auth_output.identity.extend(self.identity(&headers));
         Ok(())
     }
@@ -278,13 +274,13 @@ impl External {
         let mut request = Request::builder().method(&self.method).uri(&target).body(Bytes::new()).map_err(failed)?;
         *request.headers_mut() = self.headers(&info)?;
         request.headers_mut().extend(input.source.client_headers(input.info.headers));
-        input.source.mark_subrequest(request.headers_mut(), Purpose::Authentication);
+        input.source.mark_authentication(request.headers_mut(), &self.policy.namespace);
 
         let pool = match &self.service {
             Service::Pool(pool) => pool.as_deref().ok_or_else(|| failed("the service's pool is not live"))?,
             Service::OwnHost => input
                 .host
-                .route_subrequest(&subrequest, input.source, &auth_output.authorized_by, &mut request)
+                .route_subrequest(&subrequest, input, &auth_output.authorized_by, &mut request)
                 .map_err(failed)?,
         };
         info.budget.check()?;

@@ -173,9 +173,9 @@ impl<'a> RequestSource<'a> {
         SocketAddr::new(self.client, if self.client == self.peer { self.peer_port } else { 0 })
     }
 
-    /// Marks a subrequest of this request. Call it after all other header changes.
-    pub fn mark_subrequest(&self, headers: &mut HeaderMap, purpose: subrequest::Purpose) {
-        subrequest::mark(headers, self.subrequests, self.client, purpose);
+    /// Marks a request that `namespace` sends to authenticate this one. Call it after all other header changes.
+    pub fn mark_authentication(&self, headers: &mut HeaderMap, namespace: &str) {
+        subrequest::mark(headers, self.subrequests, &subrequest::for_authentication(self.client, namespace));
     }
 
     /// A subrequest has the headers that a tenant chose, even if it arrives from a trusted address.

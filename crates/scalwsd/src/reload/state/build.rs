@@ -179,10 +179,11 @@ impl Builder {
         };
         let tls = body.tls.as_ref().map(|tls| {
             let certificate = tls.client_certificate.as_ref().map(live).transpose()?;
-            MemberTls::build(tls, body.protocol, body.restriction.is_some(), certificate, &self.keys).map(Box::new)
+            let is_restricted = body.restriction.is_some();
+            MemberTls::build(tls, body.protocol, namespace, is_restricted, certificate, &self.keys).map(Box::new)
         });
         let tls = tls.transpose()?;
-        let other_servers = self.other_servers(body)?;
+        let other_servers = self.other_servers(namespace, body)?;
         let targets = match &body.members {
             MemberSource::Set(name) => self.members.targets(name.to_name().as_str()),
             MemberSource::Dns { host, port } => self.resolver.targets(namespace, host, *port),
@@ -213,9 +214,10 @@ impl Builder {
         })
     }
 
-    fn other_servers(&self, body: &PoolBody) -> Result<Option<Box<OtherServers>>, Fault> {
+    fn other_servers(&self, namespace: &str, body: &PoolBody) -> Result<Option<Box<OtherServers>>, Fault> {
         let Some((others, tls)) = body.other_servers.as_ref().zip(body.tls.as_ref()) else { return Ok(None) };
-        let build_tls = |is_restricted| MemberTls::build(tls, body.protocol, is_restricted, None, &self.keys);
+        let build_tls =
+            |is_restricted| MemberTls::build(tls, body.protocol, namespace, is_restricted, None, &self.keys);
         Ok(Some(Box::new(OtherServers {
             resolver: Arc::clone(&self.resolver),
             trusted_hosts: others.trusted_hosts.clone(),

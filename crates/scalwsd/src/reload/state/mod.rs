@@ -292,6 +292,7 @@ impl State {
         router.apply(batch.router);
         self.snapshot.router = router;
         self.snapshot.logins = self.policies.logins.clone();
+        self.snapshot.assigned_hosts = self.policies.assigned_hosts();
     }
 
     fn read_again(&mut self, id: &ResourceId, bodies: &dyn Bodies, errors: &mut Vec<String>) -> Result<Decoded, Fault> {

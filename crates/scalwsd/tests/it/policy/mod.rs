@@ -9,6 +9,7 @@ mod ext_authz;
 mod external;
 mod firewall;
 mod headers;
+mod identity_headers;
 mod jwt;
 mod limits;
 mod oidc;

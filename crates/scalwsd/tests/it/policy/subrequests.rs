@@ -1,14 +1,15 @@
 //! Tests what a subrequest can reach, also when it passes through a proxy.
 
 use config::{
-    Action, Body, Kind, MemberSource, Mirror, PoolBody, Restriction, RouteAction, Template, UpstreamProtocol,
+    Action, Body, Kind, MemberSource, Mirror, PolicyName, PoolBody, Restriction, RouteAction, Template,
+    UpstreamProtocol,
 };
 use serde_json::{Value, json};
 
 use super::{Guarded, guarded_route, values};
 use crate::backend::refusing;
 use crate::client::{get, within};
-use crate::fixture::{act, forward_to, pool_name, put, set_name};
+use crate::fixture::{act, assignments, forward_to, fragment, host, pool_name, put, set_name};
 
 /// Returns a policy whose authentication request has these headers.
 fn external_auth(headers: &[(&str, &str)]) -> Value {
@@ -185,4 +186,79 @@ async fn the_error_pages_of_a_login_route_admit_nobody_and_keep_the_redirect_to_
         assert_eq!(tenant.get(&[]).await.status, 500, "with the members {members:?}");
     }
     assert_eq!(tenant.backend.requests(), 1);
+}
+
+#[tokio::test]
+async fn only_the_namespace_of_the_sender_or_an_assigned_host_answers_an_authentication_request() {
+    let mut tenant = Guarded::new().await;
+    let mut login = Guarded::new().await;
+    authenticate_at(&tenant, &login);
+    let forged = "CDN-Loop: scalws-1; for=\"127.0.0.1\"; purpose=auth; from=t";
+    for (sender, assigned, status) in [("t", &[][..], 200), ("other", &[], 500), ("other", &["a.example"], 200)] {
+        let name = PolicyName { namespace: sender.to_owned(), name: "p".to_owned(), variant: String::new() };
+        let body = Body::Policy(serde_json::from_value(external_auth(&[("cdn-loop", "")])).unwrap());
+        tenant.fixture.commit([put(Kind::Policy, name.to_name(), None, &body)]).await;
+        tenant.routes(vec![("/", RouteAction { policies: vec![name], ..guarded_route() })]).await;
+        assert_eq!(login.fixture.commit([assignments(assigned)]).await.not_live, []);
+        for headers in [&[][..], &[forged]] {
+            assert_eq!(tenant.get(headers).await.status, status, "{sender} {assigned:?} {headers:?}");
+        }
+    }
+
+    login.fixture.commit([assignments(&[])]).await;
+    let of_previous_release = "CDN-Loop: scalws-1; for=\"192.0.2.1\"; purpose=auth";
+    assert_eq!(login.get(&[of_previous_release]).await.status, 200);
+}
+
+#[tokio::test]
+async fn a_route_without_a_hostname_answers_only_the_requests_for_its_own_host() {
+    let mut tenant = Guarded::new().await;
+    let mut login = Guarded::new().await;
+    authenticate_at(&tenant, &login);
+    tenant.set_policy(external_auth(&[("host", "unknown.example")])).await;
+    login.set_policy(json!({"external": {"target": [{"text": "/check"}]}})).await;
+    let port = login.fixture.http;
+    let routes = vec![("/check", act(Action::Forward(forward_to("app")))), ("/", guarded_route())];
+    login.fixture.commit([assignments(&["*"]), host(port, "*", None), fragment(&[port], "*", routes)]).await;
+
+    assert_eq!(get(port, "unknown.example", "/").await.status, 200);
+    assert_eq!(tenant.get(&[]).await.status, 500);
+}
+
+#[tokio::test]
+async fn a_forged_mark_reveals_neither_an_error_behind_its_page_nor_the_rule_of_another_address() {
+    let mut guarded = Guarded::new().await;
+    let mark = "CDN-Loop: scalws-1; for=\"127.0.0.3\"; purpose=auth";
+    let rule = json!({"when": [{"test": {"client": ["127.0.0.3"]}}], "status": 200, "body": "secret"});
+    guarded.set_policy(json!({"rules": [rule]})).await;
+    assert_eq!(guarded.fetch(3, "GET /", &[mark]).await.body, "secret");
+    let reply = guarded.fetch(2, "GET /", &[mark]).await;
+    assert!(reply.status == 403 && !reply.body.contains("secret"), "{}", reply.body);
+
+    let mut forward = forward_to("auth");
+    let pages = json!({"pool": pool_name("app"), "statuses": [401]});
+    forward.options.error_pages = serde_json::from_value(pages).unwrap();
+    guarded.routes(vec![("/", act(Action::Forward(forward)))]).await;
+    let reply = guarded.get(&[mark, "x-status: 401"]).await;
+    assert_eq!(
+        (reply.status, reply.header("www-authenticate"), reply.header("x-unlisted")),
+        (401, Some("Bearer"), None)
+    );
+    assert!(!reply.body.contains("secret"), "{}", reply.body);
+}
+
+#[tokio::test]
+async fn the_mark_of_an_authentication_request_turns_off_no_mirror() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(external_auth(&[])).await;
+    guarded.get(&[]).await;
+    let head = within(guarded.requested.recv()).await.unwrap();
+    let replayed = format!("CDN-Loop: {}", values(&head, "cdn-loop")[0]);
+
+    let mut forward = forward_to("app");
+    let mirror = Mirror { pool: pool_name("auth"), host: None, target: None, fraction: None, without_body: false };
+    forward.options.mirrors.push(mirror);
+    guarded.routes(vec![("/", act(Action::Forward(forward)))]).await;
+    assert_eq!(guarded.fetch(1, "GET /copied", &[&replayed]).await.status, 200);
+    assert!(within(guarded.requested.recv()).await.unwrap().contains("/copied"));
 }

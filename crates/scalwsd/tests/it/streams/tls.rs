@@ -287,3 +287,41 @@ async fn a_stream_route_on_a_shared_host_takes_no_subrequest() {
         assert_eq!(get(fixture.http, "a.x", "/").await.status, status, "{subrequests} {shared_host}");
     }
 }
+
+#[tokio::test]
+async fn a_stream_route_takes_the_subrequests_of_another_namespace_only_on_an_assigned_host() {
+    let mut fixture = Fixture::new().await;
+    fixture.self_signed("own").await;
+    let login = crate::backend::Backend::start("login").await;
+    fixture.members("login", &[&login.address]);
+    fixture.members("fleet", &[&format!("127.0.0.1:{}", fixture.https)]);
+    let tls = BackendTls {
+        server_name: "b.x".to_owned(),
+        insecure_skip_verify: true,
+        subrequests: true,
+        ..BackendTls::default()
+    };
+    let body = Body::Pool(PoolBody {
+        members: MemberSource::Set(set_name("fleet")),
+        protocol: UpstreamProtocol::Http1,
+        tls: Some(tls),
+        restriction: None,
+        other_servers: None,
+    });
+    for (sender, assigned, status) in [("other", &[][..], 502), ("t", &[], 200), ("other", &["b.x"], 200)] {
+        let name = config::PoolName { namespace: sender.to_owned(), ..pool_name("fleet") };
+        let mut forward = forward_to("fleet");
+        forward.shares = vec![Share::Pool { name: name.clone(), weight: 1 }];
+        let edits = [
+            crate::fixture::assignments(assigned),
+            put(Kind::Pool, name.to_name(), None, &body),
+            crate::fixture::pool("login", UpstreamProtocol::Raw),
+            host(fixture.http, "a.x", None),
+            fragment(&[fixture.http], "a.x", vec![("/", act(Action::Forward(forward)))]),
+            stream_host(&fixture, "b.x", Some("own")),
+            route(&fixture, "login", "b.x").put(),
+        ];
+        assert_eq!(fixture.commit(edits).await.not_live, []);
+        assert_eq!(get(fixture.http, "a.x", "/").await.status, status, "{sender} {assigned:?}");
+    }
+}

@@ -35,6 +35,11 @@ impl Engine {
             return;
         }
         self.queue.extend(old.iter().chain(&new).flat_map(|state| state.assigned_hosts(name)).map(Unit::host));
+        if !name.is_of_gateway() {
+            // The settings say how long a released host stays reserved.
+            let stored = self.cluster.owner_table().hosts().filter(|(fleet, _)| fleet == name).cloned();
+            self.queue.extend(stored.map(|(fleet, domain)| Unit::host(HostKey { fleet, domain })));
+        }
         match new {
             Some(FleetState::Usable(..)) => self.ledger.fleet(name),
             Some(FleetState::Refused) | None => self.ledger.end_fleet(name),

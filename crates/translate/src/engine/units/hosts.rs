@@ -80,14 +80,19 @@ impl Engine {
     }
 
     pub(super) fn host(&mut self, unit: &Unit, key: &HostKey) {
-        let claimed = self.stages.is_claimed(key) || self.stages.is_assigned_host(key);
+        self.stages.note_release(&self.cluster, key);
+        let claimed = self.stages.is_claimed(key) || self.stages.is_protected_host(key);
         self.declare_while(unit, claimed);
         self.subdomains.set(key, claimed);
         let decided = claimed.then(|| View::new(&self.cluster, &self.stages, unit).decide_host(key));
-        let DecidedHost { owners, served, ingress, listeners, is_shared } = decided.unwrap_or_default();
-        if self.stages.shared_hosts.set(key, is_shared) {
-            self.invalidate(&Key::SharedHost(key.domain.clone()));
+        let DecidedHost { owners, served, ingress, listeners, answers, reservations, waiting } =
+            decided.unwrap_or_default();
+        if self.stages.login_hosts.set(key, answers) {
+            self.invalidate(&Key::LoginHost(key.domain.clone()));
         }
+        self.record_owner_changes(key, owners.as_ref());
+        self.waiting.set(key, (!waiting.is_empty()).then_some(waiting));
+        self.reservations.set(key, reservations);
         self.queue_rows(key, owners.as_ref());
         if self.stages.owners.get(key) != owners.as_ref() {
             self.stages.owners.set(key, owners);

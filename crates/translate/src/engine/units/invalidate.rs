@@ -69,7 +69,10 @@ impl Engine {
                 }
                 Object::Secret(_) => self.invalidate(&Key::Secret(key)),
                 Object::ConfigMap(_) => self.invalidate(&Key::ConfigMap(key)),
-                Object::Namespace(_) => self.invalidate(&Key::Namespace(key.name.clone())),
+                Object::Namespace(_) => {
+                    self.queue.extend(self.reservations.of_namespace(&key.name).cloned().map(Unit::host));
+                    self.invalidate(&Key::Namespace(key.name.clone()));
+                }
                 Object::Gateway(grant) => {
                     for pair in grant_pairs(grant).into_iter() {
                         let grants = Key::Grants(pair);
@@ -189,7 +192,7 @@ impl Engine {
         // The catch-all does not affect a host that only Ingresses claim, since they serve both default ports.
         let is_any = host.domain.is_any();
         let below = self.subdomains.below(host).filter(|key| {
-            !is_any || self.stages.gateway.claims.get(key).is_some() || self.stages.is_assigned_host(key)
+            !is_any || self.stages.gateway.claims.get(key).is_some() || self.stages.is_protected_host(key)
         });
         let fleet = is_any.then(|| Unit::FleetOutput(host.fleet.clone()));
         claimants.chain(below.cloned().map(Unit::host)).chain(fleet).collect()

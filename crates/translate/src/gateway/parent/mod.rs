@@ -182,7 +182,7 @@ fn gateway(view: &dyn ParentView, id: &ObjectId, object: &GatewayObject, spec: &
             || (view.controller_settings().opens_ports && !spec.addresses.is_empty()),
         addresses: addresses.unwrap_or_default(),
         // Objects that were created again would outlast a foreground deletion.
-        infrastructure: if object.metadata.is_terminating { None } else { infrastructure },
+        infrastructure: if object.metadata.deletion_timestamp.is_some() { None } else { infrastructure },
         findings,
     })
 }

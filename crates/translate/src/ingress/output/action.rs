@@ -37,7 +37,8 @@ impl Builder<'_> {
             return RouteAction::of(Action::Respond(503));
         }
         let mut action = RouteAction { action: self.action(site, route, wins), ..self.base_action(route, site.host) };
-        action.shared_host = self.rules.is_some_and(|rules| rules.shares_host(&site.key.domain));
+        let is_shared = self.rules.is_some_and(|rules| rules.shares_host(&site.key.domain));
+        action.shared_host = is_shared || route.kind == PathKind::Default;
         self.parsed.annotations.upstream.own_settings.apply(self.resolved.forwarding(), &mut action);
         self.totals.routes += 1;
         if self.totals.routes > UNMEASURED {

@@ -6,7 +6,7 @@ use super::Builder;
 use crate::ingress::hosts::{AliasKind, AliasState, HostState, NAMES_MAX, SIZE_MAX};
 use crate::ingress::parse::{DomainClaim, Field};
 use crate::model::{Finding, HostKey, reasons};
-use crate::tenancy::shared_hosts;
+use crate::tenancy::login_hosts::MissingAssignment;
 
 /// A name under which the routes of a claim are served.
 #[derive(Clone, Copy)]
@@ -75,25 +75,26 @@ impl Builder<'_> {
             self.serves |= !claim.weak && !placed.is_empty();
             self.certificate_conflict(site);
             self.report_modes(site);
-            self.report_shared_auth_host(key);
+            self.report_login_host(site);
             claim.names.iter().for_each(|(name, kind)| self.report_alias(site, name, *kind));
         }
     }
 
-    /// Warns if the requests of `host` are authenticated on a host that namespaces share.
-    fn report_shared_auth_host(&mut self, host: &HostKey) {
+    /// Warns if the requests of a host are authenticated on a host that lacks an assignment.
+    fn report_login_host(&mut self, site: ServedHost<'_>) {
         let Some(rules) = self.rules else { return };
         let access = &self.parsed.annotations.access;
         let global = if access.global_auth { rules.global_auth.as_ref() } else { None };
         let uses_own_host = access.external.iter().chain(global).any(|auth| auth.server.is_none());
-        let shared = if uses_own_host && rules.shares_host(&host.domain) {
-            Some(host.clone())
+        let sender = &self.parsed.key.namespace;
+        let missing = if uses_own_host && rules.shares_host(&site.key.domain) {
+            Some(MissingAssignment::of_shared_host(site.key, [&site.host.owner.source.namespace, sender]))
         } else {
-            access.external.as_ref().and_then(|auth| self.view.shared_host(auth.server.as_ref()?))
+            access.external.as_ref().and_then(|auth| self.view.missing_assignment(auth.server.as_ref()?, sender))
         };
-        if let Some(shared) = shared {
+        if let Some(missing) = missing {
             let field = format!("metadata.annotations[{}/auth-url]", rules.settings.ingress.annotations_prefix);
-            self.report(shared_hosts::finding(&field, &shared));
+            self.report(missing.finding(&field));
         }
     }
 

@@ -33,14 +33,15 @@ use crate::model::{BackendRef, Draft, Finding, HostKey, Served, Severity, Shared
 use crate::objects::{FINDINGS_MAX, NamespacedName};
 use crate::references::pool::Server;
 use crate::references::route_policy::{redirect_uri_note, route_policy_resource};
+use crate::tenancy::login_hosts::MissingAssignment;
 
 /// Read access to the results of all earlier stages.
 pub(crate) trait OutputView: HostView {
     fn parsed(&self, key: &NamespacedName) -> Option<&Parsed>;
     fn tls(&self, key: &NamespacedName) -> Option<&TlsChoices>;
     fn alias(&self, key: &HostKey) -> Option<&AliasState>;
-    /// Returns the host of a URL if namespaces share it in some fleet.
-    fn shared_host(&self, server: &Server) -> Option<HostKey>;
+    /// Returns what some fleet lacks to answer the authentication requests of the namespace `sender` for a server.
+    fn missing_assignment(&self, server: &Server, sender: &str) -> Option<MissingAssignment>;
     /// Returns the winner of a path on a host that `namespace` owns. `None` means that the path is not contested.
     fn path_winner(&self, slot: &PathSlot, namespace: &str) -> Option<&Contender>;
     /// Returns the canary routes in `namespace` that match `route`, oldest first.

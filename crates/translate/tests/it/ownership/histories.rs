@@ -1,11 +1,13 @@
 //! Translation agrees with the model over random histories of creations, edits, renames, deletions and restarts.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 use testkit::Rng;
 use translate::{Change, Engine, translate};
 
 use super::model::{self, Host, Namespace, Object, Spec, TCP_PORT, Table};
-use super::{ingress, restart_after, settings, with};
+use super::{RESERVED_SECONDS, ingress, restart_after, restart_at, settings, with};
 use crate::support::gateway_api::manifest;
 use crate::support::proxy::{Proxy, Request};
 use crate::support::{object, shared_hosts};
@@ -108,7 +110,8 @@ fn translation_agrees_with_the_model() {
         let budget = [json!({}), json!({"namespaceBytes": 16 << 10}), json!({"fleetBytes": 32 << 10})]
             [seed as usize % 3]
             .clone();
-        let mut first = vec![shared_hosts::fleet(&json!({"budget": budget}))];
+        // The model knows no time either. The next test covers reservations.
+        let mut first = vec![shared_hosts::fleet(&json!({"budget": budget, "hostReservationSeconds": 0}))];
         if seed % 30 == 1 {
             first.push(shared_hosts::ballast("a"));
         }
@@ -127,7 +130,7 @@ fn translation_agrees_with_the_model() {
                 domains.retain(|_| rng.one_in(2));
                 let entries = domains.iter().map(|(domain, names)| json!({"domain": domain, "namespaces": names}));
                 changes.push(Change::Put(object(shared_hosts::fleet(
-                    &json!({"domains": Vec::from_iter(entries), "budget": budget}),
+                    &json!({"domains": Vec::from_iter(entries), "budget": budget, "hostReservationSeconds": 0}),
                 ))));
             }
             // The table from before the step is an input of the pure function.
@@ -164,4 +167,81 @@ fn translation_agrees_with_the_model() {
         }
     }
     assert!(against_age > 200 && to_owner > 2_000 && to_non_owner > 100, "{against_age}, {to_owner}, {to_non_owner}");
+}
+
+/// Deletes an object, or creates a deleted one again.
+fn delete_or_recreate(rng: &mut Rng, objects: &mut Vec<Object>, deleted: &mut Vec<Object>, now: usize) -> Change {
+    if let Some(old) = deleted.pop_if(|_| rng.one_in(2)) {
+        objects.push(Object { created: now, ..old });
+        return Change::Put(object(to_manifest(&objects[objects.len() - 1])));
+    }
+    deleted.push(objects.swap_remove(rng.index(objects.len())));
+    Change::Delete(object(to_manifest(&deleted[deleted.len() - 1])).reference())
+}
+
+#[test]
+fn no_history_hands_over_a_reserved_host_or_lets_another_namespace_answer_a_login() {
+    let (mut reserved, mut returned, mut passed, mut answered, mut denied) = (0, 0, 0, 0, 0);
+    for seed in 0..testkit::scaled(60, 5_000) {
+        let mut rng = Rng::new(seed);
+        let mut engine = Engine::new(settings());
+        let (mut objects, mut deleted, mut time) = (Vec::new(), Vec::new(), 0);
+        // The last owner of each host, and when it released the host.
+        let mut history: BTreeMap<String, (String, Option<u32>)> = BTreeMap::new();
+        for now in 0..40 {
+            time += *rng.pick(&[0, 1, 60, RESERVED_SECONDS / 2, RESERVED_SECONDS - 1]);
+            engine.set_time(time);
+            if rng.one_in(5) {
+                engine = restart_at(&engine, time);
+            }
+            let changes = if objects.len() > 4 && rng.one_in(2) {
+                vec![delete_or_recreate(&mut rng, &mut objects, &mut deleted, now)]
+            } else {
+                change(&mut rng, &mut objects, now)
+            };
+
+            // A reservation may end before the change, and let another namespace own the host for no time at all.
+            for changes in [Vec::new(), changes] {
+                engine.apply(changes);
+                let context = format!("seed {seed}, step {now}, time {time}: {history:?}\n{objects:#?}");
+                assert!(translate(engine.cluster()) == engine.translation(), "{context}");
+
+                let owners = BTreeMap::from_iter(owners_of(&engine));
+                for (host, (last, released)) in &mut history {
+                    if owners.get(host) == Some(last) {
+                        returned += usize::from(released.is_some());
+                    } else if time < *released.get_or_insert(time) + RESERVED_SECONDS {
+                        assert_eq!(owners.get(host), None, "{host}, {context}");
+                    } else {
+                        passed += usize::from(owners.contains_key(host));
+                    }
+                }
+                history.extend(owners.into_iter().map(|(host, namespace)| (host, (namespace, None))));
+            }
+
+            let proxy = Proxy::new(&engine.translation());
+            for host in NAMES {
+                let context = format!("{host}, seed {seed}, step {now}, time {time}: {history:?}\n{objects:#?}");
+                let route = proxy.send(Request { tls: false, host, path: "/", ca: None }).route;
+                if let Some((last, Some(released))) = history.get(host)
+                    && time < released + RESERVED_SECONDS
+                {
+                    // Only a wildcard of the last owner may pass the requests on.
+                    let has_wildcard = history.iter().any(|(other, own)| other.starts_with('*') && own.0 == *last);
+                    assert!(has_wildcard || route.iter().all(|(route, _)| route.namespace == *last), "{context}");
+                    reserved += 1;
+                }
+                for sender in NAMESPACES {
+                    let answerer = proxy.answerer(sender, host, "/");
+                    assert!(answerer.iter().all(|namespace| namespace == sender), "{sender}: {answerer:?}, {context}");
+                    answered += usize::from(answerer.is_some());
+                    denied += usize::from(answerer.is_none() && route.is_some());
+                }
+            }
+        }
+    }
+    assert!(
+        [reserved, returned, passed, answered, denied].iter().all(|count| *count > 20),
+        "{reserved}, {returned}, {passed}, {answered}, {denied}"
+    );
 }

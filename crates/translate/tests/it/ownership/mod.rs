@@ -1,8 +1,10 @@
 //! A namespace keeps a host for as long as it claims it, and the fleet can decide who may (ADR 0015).
 
 mod histories;
+mod logins;
 mod model;
 mod paths;
+mod reservations;
 mod settings;
 
 use serde_json::{Value, json};
@@ -13,6 +15,8 @@ use crate::support::proxy::{Proxy, Request};
 use crate::support::{object, prefixed, shared_hosts};
 
 const HOST: &str = "www.x.io";
+/// The default of `tenancy.hostReservationSeconds`.
+const RESERVED_SECONDS: u32 = 3600;
 
 fn settings() -> Settings {
     Settings { acme_namespace: Some("acme".to_owned()), ..Settings::local(80, 443) }
@@ -43,6 +47,10 @@ fn gateway(namespace: &str, created: usize, hostname: Option<&str>) -> Value {
 fn route(namespace: &str, created: usize, host: &str) -> Value {
     let spec = json!({"parentRefs": [{"namespace": "infra", "name": "g"}], "hostnames": [host], "rules": [{}]});
     manifest("HTTPRoute", namespace, "r", created, spec)
+}
+
+fn hostless(route: Value) -> Value {
+    with(route, &["spec", "hostnames"], Value::Null)
 }
 
 fn with(mut value: Value, path: &[&str], new: Value) -> Value {
@@ -84,6 +92,21 @@ pub(crate) fn restart_with(old: &Engine, changes: Vec<Change>, kept: KeptCertifi
     published.apply(&engine.apply(objects));
     assert!(published == translate(engine.cluster()), "the first delta is not the whole translation");
     engine
+}
+
+/// Like [`restart_after`] without changes, for an engine that starts at `time`.
+fn restart_at(old: &Engine, time: u32) -> Engine {
+    let mut engine = Engine::new(old.cluster().settings().clone());
+    engine.set_time(time);
+    engine.restore_owner_table(&stored(old));
+    step(&mut engine, old.cluster().iter().cloned().map(Change::Put).collect());
+    engine
+}
+
+/// Lets the reservations end that began at time 0.
+fn end_reservations(engine: &mut Engine) {
+    engine.set_time(RESERVED_SECONDS);
+    step(engine, Vec::new());
 }
 
 fn deletes(objects: &[Value]) -> Vec<Change> {
@@ -236,6 +259,7 @@ fn a_previous_or_waiting_claim_does_not_excuse_an_unseen_edit() {
     let mut previous = start(std::slice::from_ref(&taken));
     step(&mut previous, puts(std::slice::from_ref(&own)));
     step(&mut previous, puts(std::slice::from_ref(&shop)));
+    end_reservations(&mut previous);
     for engine in [waiting, previous] {
         assert_eq!(owner(&restart_after(&engine, puts(std::slice::from_ref(&taken))), HOST), "shop");
     }
@@ -260,11 +284,12 @@ fn a_backup_moves_a_host_only_to_a_stored_owner_that_still_claims_it() {
     let backups = [start(&[ingress("first", 5, &[name])]), start(&[ingress("first", 5, &["*.y.io"])]), released];
 
     let restore = |engine: &mut Engine, backup: &Engine| {
-        engine.restore_owner_table(&engine.rows_to_restore(&stored(backup)));
+        engine.restore_owner_table(&stored(backup));
         assert_eq!(engine.translation(), translate(engine.cluster()));
     };
     for (number, backup) in backups.iter().enumerate() {
-        let mut engine = start(&[ingress("second", 7, &[name])]);
+        let mut engine = restart_at(&start(&[]), 1);
+        step(&mut engine, puts(&[ingress("second", 7, &[name])]));
         step(&mut engine, puts(&[ingress("oldest", 1, &[name])]));
         restore(&mut engine, backup);
         assert_eq!(owner(&engine, name), "second", "backup {number}");
@@ -282,7 +307,7 @@ fn a_backup_returns_the_host_of_a_route_to_its_owner() {
     let backup = start(&[shared.clone(), route("first", 5, "name.y.io")]);
     let mut engine = start(&[shared, route("first", 5, "name.y.io"), route("oldest", 2, "name.y.io")]);
     assert_eq!(owner(&engine, "name.y.io"), "oldest");
-    engine.restore_owner_table(&engine.rows_to_restore(&stored(&backup)));
+    engine.restore_owner_table(&stored(&backup));
     assert_eq!(owner(&engine, "name.y.io"), "first");
 }
 
@@ -331,6 +356,7 @@ fn an_edit_that_makes_an_ingress_too_large_keeps_its_hosts_wherever_it_lists_the
     }
     assert_eq!(owner(&restart_after(&engine, Vec::new()), HOST), "owner");
     step(&mut engine, puts(&[ingress("owner", 1, &["other.io"])]));
+    end_reservations(&mut engine);
     assert_eq!(owner(&engine, HOST), "waiting");
 }
 
@@ -347,6 +373,7 @@ fn a_host_survives_a_rename_and_a_move_between_the_apis_while_others_wait() {
         assert_eq!(owner(&restart_after(&engine, Vec::new()), HOST), "shop", "{previous}");
     }
     step(&mut engine, deletes(&[previous]));
+    end_reservations(&mut engine);
     assert_eq!(owner(&engine, HOST), "waiting");
 }
 
@@ -398,14 +425,16 @@ fn a_row_without_claims_decides_between_returning_claims_for_a_day() {
 }
 
 #[test]
-fn a_released_row_does_not_take_a_name_from_a_wildcard_even_after_a_restart() {
+fn a_row_whose_reservation_has_ended_takes_no_name_from_a_wildcard_even_after_a_restart() {
     let thief = [ingress("thief", 1, &[HOST])];
     let mut engine = start(&thief);
     step(&mut engine, deletes(&thief));
     step(&mut engine, puts(&[ingress("shop", 5, &["*.x.io"])]));
-    assert_eq!(owner(&restart_after(&engine, puts(&thief)), HOST), "shop");
-    step(&mut engine, puts(&thief));
-    assert_eq!(owner(&engine, HOST), "shop");
+    end_reservations(&mut engine);
+    for mut engine in [restart_at(&engine, RESERVED_SECONDS), engine] {
+        step(&mut engine, puts(&thief));
+        assert_eq!(owner(&engine, HOST), "shop");
+    }
 }
 
 /// The usual shared Gateway has a listener without a hostname on one port, and a listener with one on the other.

@@ -1,4 +1,4 @@
-//! The rule of host ownership, written without the engine. `docs/reference/tenancy.md` explains it.
+//! The rule of host ownership, written without the engine. `docs/reference/hosts.md` explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use config::{
-    Action, Body, ClientVerify, Domain, HostBody, HostTls, ListenerName, ObjectRef, PolicyBody, PolicyName,
-    RouteAction, Share, State, TypedName, UnknownName,
+    Action, AssignedHosts, Body, ClientVerify, Domain, HostBody, HostTls, ListenerName, ObjectRef, PolicyBody,
+    PolicyName, RouteAction, Share, State, TypedName, UnknownName,
 };
-use router::{Access, AccessRules, Change, Fragment, MatchError, MatchedHost, Router};
+use router::{Access, AccessRules, Change, Fragment, MatchError, MatchedHost, Responder, Router};
 use translate::{FleetConfig, Translation};
 
 /// The namespace whose authentication service admits every request.
@@ -58,6 +58,7 @@ pub(crate) struct Proxy {
     config: FleetConfig,
     router: Router<Routes, HostBody>,
     policies: BTreeMap<PolicyName, PolicyBody>,
+    assigned: AssignedHosts,
     /// The names that routes claim on listeners without a hostname, each with its namespace.
     hostnames: Vec<(ListenerName, Domain, String)>,
 }
@@ -87,7 +88,9 @@ impl Proxy {
                 _ => {}
             }
         }
-        Proxy { config, router: Router::default().update(changes), policies, hostnames }
+        let (_, assigned) = policies.iter().find(|(name, _)| name.variant == PolicyName::ASSIGNED_HOSTS).unwrap();
+        let assigned = AssignedHosts::from_policy(assigned);
+        Proxy { config, router: Router::default().update(changes), policies, assigned, hostnames }
     }
 
     /// Returns the memory of the regexes of all policies, which this model does not compile.
@@ -169,11 +172,22 @@ impl Proxy {
         (outcome.unwrap_or(Outcome::Status(503)), Some((routes.source.clone(), false)))
     }
 
-    /// Returns the host that serves `name`, unless the name was free for the intruder to claim.
-    fn claimed_host(&self, name: &str) -> Option<MatchedHost<'_, Routes, HostBody>> {
+    /// Returns the namespace that answers an authentication request of the namespace `sender`, if any does.
+    pub(crate) fn answerer(&self, sender: &str, name: &str, path: &str) -> Option<String> {
         let table = self.router.find_host(ListenerName::tcp(80), name)?;
-        let host = table.host()?;
-        (!table.name().domain.is_any() && host.owner != INTRUDER).then_some(table)
+        let (responder, _) = self.responder(&table, path)?;
+        responder.may_answer(name, responder.namespace != sender).then(|| responder.namespace.to_owned())
+    }
+
+    /// Returns the route for an authentication request, unless it denies all of them.
+    fn responder<'t>(
+        &'t self,
+        table: &MatchedHost<'t, Routes, HostBody>,
+        path: &str,
+    ) -> Option<(Responder<'t>, &'t RouteAction)> {
+        let found = table.route("GET", path, &http::HeaderMap::new(), None, &Default::default()).ok()??;
+        let route = &found.fragment.payload().actions.as_ref()?[found.claim];
+        (!route.shared_host).then(|| (Responder::of(&self.assigned, found.fragment), route))
     }
 
     fn deny(
@@ -186,10 +200,13 @@ impl Proxy {
             let Some(policy) = self.policies.get(name) else { return Some(Outcome::Status(503)) };
             let policy = if is_exempt(name) { &policy.without_authentication() } else { policy };
             let authenticated = policy.external.as_ref().is_none_or(|external| {
-                let other = external.host.as_ref().map(|name| self.claimed_host(name));
-                let table = other.as_ref().map_or(Some(table), Option::as_ref);
-                let route = external.target.literal().and_then(|path| self.find(table?, path).ok()??.1);
-                route.is_some_and(|route| !route.shared_host && act(route) == Outcome::Forwarded(INTRUDER.to_owned()))
+                let Some(path) = external.target.literal() else { return false };
+                // The intruder may run the login of its own routes.
+                name.namespace != INTRUDER
+                    && match &external.host {
+                        Some(host) => self.answerer(&name.namespace, host, path).as_deref() == Some(INTRUDER),
+                        None => self.responder(table, path).is_some_and(|(_, route)| is_of_intruder(route)),
+                    }
             });
             let has_credentials = policy.basic.is_some() || policy.jwt.is_some() || policy.oidc.is_some();
             let denies_all = policy.rules.iter().any(|rule| rule.when.is_empty());
@@ -245,4 +262,8 @@ fn act(route: &RouteAction) -> Outcome {
         Action::Respond(status) => Outcome::Status(*status),
         Action::Redirect(_) | Action::RedirectTo { .. } => Outcome::Status(302),
     }
+}
+
+fn is_of_intruder(route: &RouteAction) -> bool {
+    act(route) == Outcome::Forwarded(INTRUDER.to_owned())
 }

@@ -171,3 +171,24 @@ fn nothing_is_looked_up_for_a_denied_ingress_or_before_the_initial_sync() {
     assert!(references("/a?b").is_none());
     assert!(references("/").unwrap().look_up(&Engine::new(Settings::local(80, 443))).is_none());
 }
+
+#[test]
+fn every_kind_with_a_login_url_is_warned_of_the_entry_that_its_host_needs() {
+    let url = "https://sso.test/auth";
+    let mut login = ingress(&[], &["/"]);
+    login["metadata"]["namespace"] = json!("platform");
+    login["spec"]["rules"][0]["host"] = json!("sso.test");
+    let assigned = json!({ "tenancy": { "domains": [{ "host": "sso.test", "namespaces": ["platform"] }] } });
+
+    let has_entry = |engine: &Engine, object: &Value| {
+        warnings(engine, object).iter().any(|warning| warning.contains("{host: sso.test, namespaces: [platform]}"))
+    };
+    for object in [
+        ingress(&[("auth-url", url)], &["/"]),
+        super::own("RoutePolicy", json!({ "externalAuth": { "url": url } })),
+        super::own("ProxyFleet", json!({ "settings": { "globalAuth": { "url": url } } })),
+    ] {
+        assert!(has_entry(&engine(&json!({}), std::slice::from_ref(&login)), &object), "{object}");
+        assert!(!has_entry(&engine(&assigned, std::slice::from_ref(&login)), &object), "{object}");
+    }
+}

@@ -160,7 +160,7 @@ fn has(request: &Request, need: Need) -> bool {
         Need::Certificate => matches!(certificate, Some("admin" | "bob")),
         Need::NoCertificate => certificate.is_none(),
         Need::Subject => certificate == Some("admin"),
-        Need::WithinLimits => true,
+        Need::WithinLimits | Need::NoMatchingRule => true,
         Need::Password => request.headers.iter().any(|(_, value)| value == CREDENTIALS),
         Need::Token | Need::Session => false,
         Need::Approval => request.headers.iter().all(|(name, _)| name != "tell-auth"),
