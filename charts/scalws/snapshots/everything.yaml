@@ -1716,6 +1716,16 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: ScalwsHostTakenOver
+      annotations:
+        description: The host's requests now go to the new namespace. Run `scalwsctl hosts`.
+        runbook_url: docs/reference/alerts.md#scalwshosttakenover
+        summary: A waiting claim has taken a host of fleet {{ $labels.fleet }} from another
+          namespace.
+      expr: time() - max by (fleet) (scalws_controller_host_takeover_timestamp_seconds)
+        < 3600
+      labels:
+        severity: warning
     - alert: ScalwsWatchFailing
       annotations:
         description: It does not see their changes. Run `scalwsctl check`.

@@ -72,6 +72,8 @@ fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
         ("s", 300.0 * DAY..=366.0 * DAY)
     } else if has("namespace_certificate") {
         ("s", DAY..=f64::MAX)
+    } else if has("host_takeover") {
+        ("s", 0.0..=3600.0)
     } else if has("_timestamp_seconds") {
         ("s", DAY / 2.0..=DAY + 600.0)
     } else if has(" / ") {
@@ -168,6 +170,17 @@ fn queries() -> Result<Vec<(String, String)>> {
     Ok(queries)
 }
 
+fn take_over_a_host(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
+    let setting = r#"{"spec": {"settings": {"tenancy": {"hostReservationSeconds": 0}}}}"#;
+    fixture.plane.kubectl(&["patch", "proxyfleet/edge", "--namespace=scalws", "--type=merge", "--patch", setting])?;
+    for namespace in ["default", "team"] {
+        fixture.plane.apply(&ingress(namespace, "contested", "contested.example.com", "still", 80))?;
+    }
+    let conflicts = r#"scalws_controller_findings{reason="HostConflict"} > 0"#;
+    until(LIMIT, "a claim waits", || Ok(!prometheus.query(conflicts)?.is_empty()))?;
+    fixture.plane.kubectl(&["delete", "ingress/contested", "--namespace=default"]).map(drop)
+}
+
 /// Changes in both lanes, a refused object, a Service without endpoints, and requests that succeed and fail.
 fn work(fixture: &MonitoringFixture, prometheus: &Prometheus) -> Result<()> {
     // Only a budget that is nearly used up has a series.
@@ -233,6 +246,7 @@ fn every_query_has_data_and_the_alert_names_a_stopped_proxy() -> Result<()> {
     }
     let Some(fixture) = MonitoringFixture::start(what)? else { return Ok(()) };
     let prometheus = Prometheus::start(&fixture, &file("alerts.yaml")?)?;
+    take_over_a_host(&fixture, &prometheus)?;
     work(&fixture, &prometheus)?;
     let is_clear = || Ok(prometheus.alerts(STUCK)?.is_empty());
     until(LIMIT, "no proxy is stuck", is_clear)?;

@@ -238,6 +238,14 @@ pub(super) fn a_change_of_a_shared_policy_reveals_nothing(fixture: &Fixture) -> 
 }
 
 pub(super) fn a_host_that_changes_hands_reveals_nothing(fixture: &Fixture) -> Result<()> {
+    let setting = r#"--patch={"spec":{"settings":{"tenancy":{"hostReservationSeconds":0}}}}"#;
+    fixture.release.plane.kubectl(&[
+        "patch",
+        "proxyfleet/default",
+        "--namespace=scalws-system",
+        "--type=merge",
+        setting,
+    ])?;
     fixture.bank.kubectl("delete ingress first")?;
     fixture.shop.cli.run("wait --strict --timeout 3m", 0, &[])?;
     let history = fixture.shop.cli.run("history --host taken.example.com -o json", 0, &["outside the namespace"])?;

@@ -35,7 +35,8 @@ impl Manifests {
     pub(super) fn new() -> Manifests {
         let users = json!({"auth": "ann:{SHA}X8fji//gDKRq3YkUVGSi6vdZ1cI="});
         // Stories name the pods of authentication services and mirrors by their addresses.
-        let fleet = json!({"tenancy": {"subrequestTargets": POD_NETWORKS}});
+        // The stories share a controller, and use the same hosts from different namespaces.
+        let fleet = json!({"tenancy": {"subrequestTargets": POD_NETWORKS, "hostReservationSeconds": 0}});
         Manifests(json!({"fleet": fleet, "secrets": {"users": users, "ca": {"ca.crt": "<certificate ca>"}}}))
     }
 
