@@ -39,21 +39,29 @@ impl AssignedHosts {
         self.0.insert(pattern, namespaces);
     }
 
+    /// Returns the pattern of the most specific `domain` entry for `host`.
+    fn domain_of(&self, host: &Domain) -> Option<String> {
+        let mut patterns = host.enclosing_domains().map(|domain| format!("{DOMAIN_PREFIX}{domain}"));
+        patterns.find(|pattern| self.0.contains_key(pattern))
+    }
+
     /// Returns the listed namespaces if the most specific entry for `host` is an assignment.
     fn find(&self, host: &Domain) -> Option<&[String]> {
-        let of_domain = || host.enclosing_domains().find_map(|domain| self.0.get(&format!("{DOMAIN_PREFIX}{domain}")));
-        self.0.get(host.as_written()).or_else(of_domain)?.as_deref()
+        self.0.get(host.as_written()).or_else(|| self.0.get(&self.domain_of(host)?))?.as_deref()
     }
 
     /// Returns whether the fleet's owner trusts a route of `namespace` for `hostname` with the requests for `name`.
     pub fn trusts(&self, namespace: &str, hostname: &Domain, name: &str) -> bool {
-        // Translation has already checked the namespace of a route whose own hostname is assigned.
-        if self.find(hostname).is_some() {
+        let Ok(name) = name.parse::<Domain>() else { return false };
+        let has_narrower_entry = name != *hostname
+            && (self.0.contains_key(name.as_written()) || self.domain_of(&name) != self.domain_of(hostname));
+
+        // Translation has already checked the namespace of the route against the entry for its own hostname.
+        if !has_narrower_entry && self.find(hostname).is_some() {
             return true;
         }
 
-        // Any namespace may own a wildcard above an assigned name.
-        let Ok(name) = name.parse() else { return false };
+        // Any namespace may serve a wildcard above an assigned name.
         self.find(&name).is_some_and(|listed| listed.iter().any(|listed| listed == namespace))
     }
 
@@ -100,6 +108,7 @@ mod tests {
         table.insert(HostPattern::Domain("teams.corp.test"), None);
         table.insert(HostPattern::Host("sso.teams.corp.test"), Some(vec!["a".to_owned(), "sso".to_owned()]));
         table.insert(HostPattern::Host("*.id.test"), Some(Vec::new()));
+        table.insert(HostPattern::Host("own.id.test"), Some(vec!["platform".to_owned()]));
         table
     }
 
@@ -111,7 +120,11 @@ mod tests {
             ("sso", "sso.teams.corp.test", "sso.teams.corp.test", true),
             ("sso", "**.teams.corp.test", "sso.teams.corp.test", true),
             ("shop", "**.teams.corp.test", "sso.teams.corp.test", false),
+            ("platform", "**.corp.test", "a.corp.test", true),
+            ("platform", "**.corp.test", "a.teams.corp.test", false),
+            ("platform", "**.corp.test", "sso.teams.corp.test", false),
             ("sso", "**.id.test", "a.id.test", true),
+            ("sso", "**.id.test", "own.id.test", false),
             ("shop", "a.id.test", "a.id.test", false),
         ] {
             let hostname = hostname.parse().unwrap();
