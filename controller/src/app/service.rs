@@ -96,7 +96,9 @@ impl Service {
         {
             let file = StateFile::new(&args.state, manifests);
             let state = file.load()?;
+            worker.restore_owner_table(&file.owners().load()?);
             worker.restore_state(Some(state.clone()));
+            tasks.spawn("owner file", file.owners().save_changes(handle.clone()));
             tasks.spawn("state file", file.save_changes(state, handle.clone()));
         }
         let quarantine = Quarantine::open(args.state.join("quarantine.json"), entries.clone());

@@ -13,6 +13,7 @@ use translate::{NewerFormat, STORED_FORMAT};
 
 use super::claim_store::{CHECK_INTERVAL, ClaimStore, Failure, RETRY_DELAY, Stored};
 use super::handle::WorkerHandle;
+use super::owner_file::OwnerFile;
 use super::safeguards::StoredState;
 
 const KEY: &str = "state";
@@ -138,6 +139,11 @@ impl StateFile {
         let manifests = manifests.canonicalize().unwrap_or_else(|_| manifests.to_owned());
         let digest = proxy_api::Digest::of(manifests.as_os_str().as_encoded_bytes());
         StateFile(state.join(format!("last-good-{}.json", digest.short())))
+    }
+
+    /// Returns the file with the owners of the same manifest directory.
+    pub(crate) fn owners(&self) -> OwnerFile {
+        OwnerFile(self.0.with_extension("owners"))
     }
 
     /// # Errors

@@ -16,6 +16,17 @@ fn claim(namespace: &str) -> String {
     ingress(namespace, "claim", HOST, "web", 80).replacen("metadata: {", &metadata, 1)
 }
 
+/// Returns whether the controller's owner file has a host. It has the names of released hosts only.
+fn has_stored(shop: &Shop, host: &str) -> Result<bool> {
+    for entry in std::fs::read_dir(shop.state())? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "owners") {
+            return Ok(String::from_utf8_lossy(&std::fs::read(path)?).contains(host));
+        }
+    }
+    Ok(false)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_waiting_claim_is_visible_and_gets_the_host_only_when_the_reservation_ends() -> Result<()> {
     let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
@@ -39,6 +50,9 @@ async fn a_waiting_claim_is_visible_and_gets_the_host_only_when_the_reservation_
     ensure!(location().await?.is_none());
     let events = up.events("Ingress/other/claim")?;
     ensure!(events.iter().any(|event| event.contains("reserved until")), "{events:?}");
+    until(TIMEOUT, "the reservation is stored", || has_stored(&shop, HOST))?;
+    up.restart("scalws-controller", "")?;
+    ensure!(location().await?.is_none());
     shop.write("shop/claim.yaml", &claim("shop"))?;
     ensure!(location().await?.as_deref() == Some("https://shop.test/"));
 
