@@ -55,6 +55,17 @@ pub(super) struct Limits {
     pub(super) fleet: u64,
 }
 
+impl Limits {
+    /// Returns the limits for shared data that gets its first user beside `served` bytes of it. That use must leave the
+    /// data of other users room to grow by a quarter.
+    pub(super) fn for_first_use(self, served: u64) -> Limits {
+        if served == 0 {
+            return self;
+        }
+        Limits { budget: (self.budget / 5 * 4).max(served.saturating_mul(2)), ..self }
+    }
+}
+
 /// A limit that is exceeded, and by how much.
 pub(super) type Excess = (Limit, u64);
 

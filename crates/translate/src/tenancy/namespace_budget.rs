@@ -325,6 +325,7 @@ impl NamespaceBudget {
         let mut over_budget = Vec::new();
         for (age, (usage, wait)) in self.waiting.iter_mut().filter(|(_, (_, wait))| *wait != Wait::Displaced) {
             let is_unchecked = std::mem::replace(wait, Wait::New) == Wait::Unchecked;
+            let limits = if age.is_shared_data() { limits.for_first_use(self.totals.data) } else { limits };
             match self.totals.try_add(usage, limits, total) {
                 Ok(()) => admitted.push(age.clone()),
                 // Within the namespace's budget, age decides and not the order of arrival.

@@ -72,6 +72,23 @@ fn data_beyond_the_budget_of_its_namespace_closes_only_its_users_until_it_shrink
 }
 
 #[test]
+fn a_first_use_by_another_namespace_leaves_served_data_room_to_grow() {
+    let user = put(with_auth(ingress("a", "user", 1, 1), "owner"));
+    let mut other = ingress("b", "other", 2, 1);
+    other["metadata"]["annotations"] = support::prefixed(&json!({"mirror-target": "http://a-large.owner.svc/"}));
+
+    // The data of `owner` may have 266 endpoints.
+    for (endpoints, refused_objects) in [(205, &[][..]), (260, &["b/other"][..])] {
+        let services = [service("owner", "auth"), service("owner", "a-large"), slice("owner", "a-large", endpoints)];
+        let mut engine =
+            start(services.into_iter().chain([user.clone(), slice("owner", "auth", 6), budget(&["owner/*"])]));
+        engine.apply(vec![put(other.clone())]);
+        engine.apply(vec![slice("owner", "auth", 7)]);
+        assert_eq!(refused(&engine), refused_objects, "{endpoints}");
+    }
+}
+
+#[test]
 fn the_data_behind_the_policy_of_a_gateway_counts_even_if_its_namespace_has_no_route() {
     let of = |kind, name, spec| put(gateway_api::manifest(kind, "a", name, 0, spec));
     let listeners = json!([{"name": "l", "port": 80, "protocol": "HTTP"}]);
