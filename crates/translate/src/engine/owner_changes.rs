@@ -85,7 +85,7 @@ impl Engine {
         }
     }
 
-    /// Returns whether `tenancy.domains` assigns a host, or no longer allows its previous owner.
+    /// Returns whether `tenancy.domains` no longer allows the previous owner of a host.
     fn is_moved_by_assignment(&self, host: &HostKey, from: &str) -> bool {
         let Some(rules) = self.stages.fleets.get(&host.fleet).and_then(FleetState::rules) else { return false };
         rules.domains.find(&host.domain).overrides_reservation(from, self.cluster.namespace(from))

@@ -36,7 +36,7 @@ pub(crate) struct DecidedHost {
     pub(crate) answers: Option<Answers>,
     /// The reservations whose end may change the result.
     pub(crate) reservations: Vec<Reservation>,
-    /// The namespaces that claim the host and are not served.
+    /// The namespaces that claim the host and could get it, but are not served.
     pub(crate) waiting: SmallSet<CompactString>,
 }
 
@@ -135,7 +135,7 @@ impl View<'_> {
             owners.scopes.insert(scope, Arc::new(ownership));
         }
         decided.listeners = host::build(key, ports, &owners, fleet.https_port);
-        decided.waiting = self.waiting_namespaces(key, &owners, &decided);
+        decided.waiting = self.waiting_namespaces(key, rules, &owners, &decided);
         decided.answers = self.answers(key, &owners, &decided, is_shared);
         DecidedHost { owners: Some(owners), ..decided }
     }
@@ -172,13 +172,23 @@ impl View<'_> {
     }
 
     /// See [`DecidedHost::waiting`].
-    fn waiting_namespaces(&self, key: &HostKey, owners: &HostOwners, decided: &DecidedHost) -> SmallSet<CompactString> {
+    fn waiting_namespaces(
+        &self,
+        key: &HostKey,
+        rules: &Rules,
+        owners: &HostOwners,
+        decided: &DecidedHost,
+    ) -> SmallSet<CompactString> {
+        let assignment = rules.domains.find(&key.domain);
+        let is_allowed = |namespace: &str| assignment.allows(namespace, |name| self.namespace_labels(name));
         let mut waiting = SmallSet::default();
+
         // A default backend beside rules asks for nothing.
         let ingresses = self.stages.claims.host(key).into_iter().flat_map(HostClaims::oldest_of_each_namespace);
         for namespace in ingresses.filter(|claim| !claim.weak).map(|claim| &claim.source.namespace) {
             let is_owner = owners.owner().is_some_and(|owner| owner.namespace == namespace);
-            if !is_owner && !decided.ingress.as_ref().is_some_and(|state| state.admits(namespace)) {
+            let is_served = decided.ingress.as_ref().is_some_and(|state| state.admits(namespace));
+            if !is_owner && !is_served && is_allowed(namespace) {
                 waiting.insert(namespace.clone(), ());
             }
         }
@@ -187,14 +197,17 @@ impl View<'_> {
             let Some((scope, port_owner)) = owners.ports.get(port) else { continue };
             let owner = owners.claim_of_row(*scope).map(Claim::namespace);
             let holds = |id| port_owner.listeners.get(id).is_some_and(Decision::holds_host);
+            // TCP and UDP ports cannot be assigned.
+            let may_win =
+                |namespace: &str| owner != Some(namespace) && (!claims.has_hostnames() || is_allowed(namespace));
             for (claim, id, _) in claims.listeners() {
-                if !holds(id) && owner != Some(claim.namespace()) {
+                if !holds(id) && may_win(claim.namespace()) {
                     waiting.insert(claim.namespace().into(), ());
                 }
             }
             for (group, _) in claims.route_groups() {
                 let is_served = decided.served.contains(&(*port, group.namespace.clone()));
-                if !is_served && owner != Some(&group.namespace) {
+                if !is_served && may_win(&group.namespace) {
                     waiting.insert(group.namespace.clone(), ());
                 }
             }

@@ -89,11 +89,13 @@ impl Assignment<'_> {
         })
     }
 
-    /// Returns whether the fleet's owner has decided who gets a host after the namespace `name`, whose object is
-    /// `namespace`. No selector matches a deleted namespace, but it may be created again.
+    /// Returns whether the fleet's owner has taken a host from the namespace `name`, whose object is `namespace`.
     pub(crate) fn overrides_reservation(self, name: &str, namespace: Option<&Namespace>) -> bool {
-        let is_excluded = |namespace: &Namespace| !self.allows(name, |_| Some(namespace.metadata.labels.clone()));
-        self.is_explicit() || namespace.is_some_and(is_excluded)
+        // No selector matches a deleted namespace, but it may be created again.
+        if namespace.is_none() && self.reads_labels() {
+            return false;
+        }
+        !self.allows(name, |_| Some(namespace?.metadata.labels.clone()))
     }
 
     /// `labels` returns `None` for an unknown Namespace, which no selector matches.

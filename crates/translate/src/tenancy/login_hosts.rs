@@ -106,7 +106,7 @@ impl MissingAssignment {
         let message = format!(
             "requests fail if this URL leads to fleet {fleet}, where {cause} {host}; use the name of a Service, or ask \
              the fleet owner to add {{host: {quote}{host}{quote}, namespaces: [{namespaces}]}} to \
-             spec.settings.tenancy.domains"
+             spec.settings.tenancy.domains, if the listed namespaces are trusted with the login"
         );
         Finding::warning(reasons::AUTH_HOST_SHARED, field, message)
     }

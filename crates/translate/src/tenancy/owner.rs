@@ -60,11 +60,7 @@ impl fmt::Display for Conflict {
             }
             Conflict::Reserved(Reservation { namespace, until, .. }) => {
                 let until = jiff::Timestamp::from_second((*until).into()).unwrap_or_default();
-                write!(
-                    f,
-                    "it is reserved until {until} for namespace {namespace}, which has released it, unless the fleet's \
-                     tenancy.domains assigns it"
-                )
+                write!(f, "it is reserved until {until} for namespace {namespace}, which has released it")
             }
             Conflict::Assigned(host) => {
                 write!(f, "the fleet's tenancy.domains assigns {} to other namespaces", host.as_written())

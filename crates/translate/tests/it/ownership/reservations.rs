@@ -91,16 +91,18 @@ fn the_waiting_object_says_until_when_and_the_takeover_is_reported_once() {
 }
 
 #[test]
-fn an_assignment_or_the_setting_moves_a_host_at_once_but_a_domain_for_all_does_not() {
+fn an_assignment_or_the_setting_moves_a_host_at_once_but_an_entry_that_allows_its_owner_does_not() {
     let of_team = json!({"matchLabels": {"kubernetes.io/metadata.name": "thief"}});
     for (tenancy, moves, is_takeover) in [
         (json!({"domains": [{"host": HOST, "namespaces": ["thief"]}]}), true, false),
-        (json!({"domains": [{"domain": "x.io", "namespaces": ["shop", "thief"]}]}), true, false),
+        (json!({"domains": [{"domain": "x.io", "namespaces": ["thief"]}]}), true, false),
         (json!({"domains": [{"domain": "x.io", "namespaceSelector": of_team}]}), true, false),
         (json!({"hostReservationSeconds": 0}), true, true),
         (json!({"hostReservationSeconds": 60}), true, true),
         (json!({"hostReservationSeconds": 61}), false, false),
         (json!({"domains": [{"domain": "x.io", "namespaces": ["*"]}]}), false, false),
+        (json!({"domains": [{"domain": "x.io", "namespaces": ["shop", "thief"]}]}), false, false),
+        (json!({"domains": [{"host": HOST, "namespaces": ["*"]}]}), false, false),
     ] {
         let own = ingress("shop", 1, &[HOST]);
         let mut engine = start(&[namespace("shop"), namespace("thief"), own.clone(), ingress("thief", 5, &[HOST])]);
@@ -109,6 +111,19 @@ fn an_assignment_or_the_setting_moves_a_host_at_once_but_a_domain_for_all_does_n
         assert_eq!(owner(&engine, HOST) == "thief", moves, "{tenancy}");
         let takeovers = Vec::from_iter(engine.take_owner_changes().iter().map(|change| change.is_takeover));
         assert_eq!(takeovers, Vec::from_iter(moves.then_some(is_takeover)), "{tenancy}");
+    }
+}
+
+#[test]
+fn a_claim_that_an_assignment_excludes_does_not_contest_the_host() {
+    let own = ingress("shop", 1, &[HOST]);
+    let own_id = object(own.clone()).id();
+    for other in [ingress("thief", 5, &[HOST]), route("thief", 5, HOST)] {
+        let mut engine = start(&[gateway("infra", 0, None), own.clone(), other]);
+        for (namespaces, is_contested) in [(json!(["shop", "thief"]), true), (json!(["shop"]), false)] {
+            at(&mut engine, 9, puts(&[fleet(&json!({"domains": [{"host": HOST, "namespaces": namespaces}]}))]));
+            assert_eq!(!engine.contested_hosts(&own_id).is_empty(), is_contested, "{namespaces}");
+        }
     }
 }
 
