@@ -51,6 +51,21 @@ fn explain_lists_each_policy_with_its_source_and_evaluates_its_rules() -> Result
     Ok(())
 }
 
+#[test]
+fn explain_names_the_policy_whose_rule_waits_for_a_verified_header() -> Result<()> {
+    let (shop, operator) = (Shop::copy()?, Operator::new(None)?);
+    let annotated = "metadata: {annotations: {scalws.io/policy: 'paths,tokens'}, ";
+    let ingress = ingress("shop", "guarded", "a.test", "web", 80).replacen("metadata: {", annotated, 1);
+    let policies = POLICIES.replace("{path: {exact: [/old]}}", "{header: {name: X-User, exact: [viewer]}}");
+    shop.write("shop/guarded.yaml", &format!("{ingress}---{policies}"))?;
+
+    let line = format!("explain a.test --dir {} --echo -o wide", shop.manifests().display());
+    let text = operator.run(&line, 0, &[])?.split_whitespace().collect::<Vec<_>>().join(" ");
+    ensure!(text.contains("rules RoutePolicy/shop/paths a rule tests an identity header"), "{text}");
+    ensure!(!text.contains("paths no rule matches"), "{text}");
+    Ok(())
+}
+
 const FIREWALL: &str = "
 apiVersion: scalws.io/v1alpha1
 kind: RoutePolicy

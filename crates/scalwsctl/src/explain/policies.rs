@@ -32,6 +32,8 @@ impl<'a> Explainer<'a> {
                 Check::Route | Check::Limits(_) | Check::DeferredRules(_) | Check::LimitsAfterAccess(_) => {}
                 Check::DenyList(at) => self.deny_list(policies[at], info.client),
                 Check::Preflight => self.cors(checks.cors_policy().map(|at| policies[at]), info),
+                // The deferred rules may still match.
+                Check::Rules(at) if result.is_ok() && checks.rules_wait_for(at).is_some() => {}
                 Check::Rules(at) => self.rules(policies[at], result.as_ref().err()),
                 Check::Access(at) => {
                     self.allow_list(policies[at], info.client);
@@ -48,7 +50,11 @@ impl<'a> Explainer<'a> {
                 Ok(Some(Pending::Credentials(at))) => {
                     self.credentials(policies[at], checks.policies()[at].has_alternatives(), info)?;
                 }
-                Ok(Some(Pending::DeferredRules(at))) => self.deferred_rules(policies[at]),
+                Ok(Some(Pending::DeferredRules(after))) => {
+                    for at in (0..=after).filter(|at| checks.rules_wait_for(*at) == Some(after)) {
+                        self.deferred_rules(policies[at]);
+                    }
+                }
                 Err(EarlyResponse::OnDenyList) => return Err(forbidden(format!("{} is on a deny list", info.client))),
                 Err(EarlyResponse::NotOnAllowList) => {
                     return Err(forbidden(format!("{} is not on an allow list", info.client)));

@@ -71,6 +71,11 @@ impl<P> RouteChecks<P> {
         None
     }
 
+    /// Returns the index of the policy whose authentication some rules of the policy at this index wait for.
+    pub fn rules_wait_for(&self, at: usize) -> Option<usize> {
+        self.deferred_rules.iter().find(|rules| rules.policy == at).map(|rules| rules.after)
+    }
+
     /// Finds the rules of the policy at this index that must wait for authentication.
     pub(super) fn find_deferred_rules(&self, at: usize) -> Option<DeferredRules> {
         let policy = &self.policies()[at];
