@@ -41,6 +41,8 @@ enum Coverage {
 struct Condition {
     test: Test,
     not: bool,
+    /// See [`tests_presence`].
+    tests_presence: bool,
 }
 
 #[derive(Debug)]
@@ -76,7 +78,7 @@ impl Rules {
         let mut rules = 0;
         for (index, rule) in self.0.iter().enumerate().take(RULES_MAX) {
             let tests_value = |condition: &Condition| match &condition.test {
-                Test::Header(name, _) => is_alias(name, header) && !(rule.rejects && condition.tests_presence()),
+                Test::Header(name, _) => is_alias(name, header) && !(rule.rejects && condition.tests_presence),
                 _ => false,
             };
             if rule.conditions.iter().any(tests_value) {
@@ -288,8 +290,8 @@ impl Probe<'_> {
 }
 
 impl Condition {
-    fn new(RuleCondition { test, not }: &RuleCondition, patterns: &mut PatternCompiler) -> Result<Condition, String> {
-        let test = match test {
+    fn new(condition: &RuleCondition, patterns: &mut PatternCompiler) -> Result<Condition, String> {
+        let test = match &condition.test {
             RuleTest::Path(values) => {
                 let written = matchers(values, patterns, |path| config::compared(path).into_owned())?;
                 Test::Path { lowercased: written.iter().map(Matcher::lowercased).collect(), written }
@@ -303,23 +305,7 @@ impl Condition {
             RuleTest::Https => Test::Https,
             RuleTest::Client(networks) => Test::Client(Networks::new(networks)),
         };
-        Ok(Condition { test, not: *not })
-    }
-
-    /// Returns whether the condition holds for a header with any value, and not for an absent one.
-    fn tests_presence(&self) -> bool {
-        let Test::Header(_, matchers) = &self.test else { return false };
-        let budget = MatchBudget::default();
-        let matches = |value: &[u8]| matchers.iter().any(|matcher| matcher.matches(value, &budget));
-        if !self.not {
-            return !matches(b"") && [b"a", b"Z", b"7"].iter().all(|value| matches(*value));
-        }
-
-        // Samples would miss a value such as `admin` in the list.
-        matchers.iter().all(|matcher| match matcher {
-            Matcher::Exact(text) => text.is_empty(),
-            Matcher::Prefix(_) | Matcher::Regex(_) => false,
-        })
+        Ok(Condition { test, not: condition.not, tests_presence: tests_presence(condition) })
     }
 
     /// Evaluates the condition, unless it tests the path.
@@ -349,6 +335,17 @@ impl Condition {
             }
         }
     }
+}
+
+/// Returns whether a condition holds for a header with any value, and not for an absent one. Only fixed spellings count,
+/// because a regex that excludes one value must test the verified identity.
+fn tests_presence(RuleCondition { test, not }: &RuleCondition) -> bool {
+    let RuleTest::Header(_, values) = test else { return false };
+    values.iter().all(|value| match value {
+        TextMatch::Exact(text) => *not && text.is_empty(),
+        TextMatch::Regex(regex) => !*not && [".", ".+", "^.+", "^.+$"].contains(&regex.as_str()),
+        TextMatch::Prefix(_) => false,
+    })
 }
 
 /// Returns whether a CGI application sees the two names as one (RFC 3875 section 4.1.18).

@@ -52,6 +52,17 @@ async fn a_rule_tests_the_verified_identity_whatever_the_client_sends() {
 }
 
 #[tokio::test]
+async fn a_regex_that_rejects_all_but_some_users_tests_the_verified_identity() {
+    let mut guarded = Guarded::new().await;
+    for policies in chains(&json!([reject(&json!({"regex": "^[^u]"}), false)])) {
+        chain(&mut guarded, &policies).await;
+        for headers in [&[][..], &["X-User: user"]] {
+            assert_eq!(guarded.get(headers).await.status, 403, "{headers:?} {policies:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_rule_that_only_rejects_clients_who_send_the_header_keeps_working() {
     let mut guarded = Guarded::new().await;
     let only_ali = reject(&json!({"exact": "ali"}), true);
