@@ -1,17 +1,15 @@
 //! Finds the leading controller replica in a cluster and connects to it by port forwarding.
 
-use std::env;
 use std::error::Error;
 use std::time::Duration;
 
 use http::{Request, header};
 use k8s_openapi::api::core::v1::Pod;
-use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Api, Client, Config};
+use kube::{Api, Client};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
-use super::{ClientError, Connection, with_timeout};
+use super::{ClientError, Connection, kubeconfig, with_timeout};
 use crate::cli::{TargetArguments, reference};
 
 /// The query that selects every object of the chart.
@@ -102,28 +100,6 @@ pub(super) fn holder(lease: &Value) -> &str {
     text(&lease["spec"]["holderIdentity"]).split('_').next().unwrap_or_default()
 }
 
-fn has_kubeconfig() -> bool {
-    env::var_os("KUBECONFIG").is_some_and(|files| !files.is_empty())
-        || env::home_dir().is_some_and(|home| home.join(".kube/config").exists())
-}
-
-/// Returns whether a kubeconfig or an in-cluster environment exists.
-pub(super) fn is_configured() -> bool {
-    has_kubeconfig() || env::var_os("KUBERNETES_SERVICE_HOST").is_some()
-}
-
-/// Loads the client configuration and context name with kubectl's precedence.
-async fn configuration(arguments: &TargetArguments) -> Result<(Config, Option<String>), Box<dyn Error>> {
-    let kubeconfig = match &arguments.kubeconfig {
-        Some(file) => Kubeconfig::read_from(file)?,
-        None if arguments.context.is_some() || has_kubeconfig() || !is_configured() => Kubeconfig::read()?,
-        None => return Ok((Config::incluster()?, None)),
-    };
-    let context = arguments.context.clone().or_else(|| kubeconfig.current_context.clone());
-    let options = KubeConfigOptions { context: context.clone(), ..KubeConfigOptions::default() };
-    Ok((Config::from_custom_kubeconfig(kubeconfig, &options).await?, context))
-}
-
 impl Cluster {
     pub(crate) async fn open(arguments: &TargetArguments) -> Result<Cluster, ClientError> {
         let unusable = |error: &dyn Error| {
@@ -131,11 +107,14 @@ impl Cluster {
             let why = error.to_string().lines().next().unwrap_or_default().to_owned();
             ClientError::Permanent(format!("failed to load the kubeconfig: {why}; see `kubectl config get-contexts`"))
         };
-        let (mut config, context) = configuration(arguments).await.map_err(|error| unusable(&*error))?;
+        let (mut config, context) = kubeconfig::load(arguments).map_err(|error| unusable(&*error))?;
         // Each command retries up to its own deadline and reports the last error.
         config.default_retry = false;
         let host = config.cluster_url.host().unwrap_or_default();
-        let name = format!("{} ({host})", context.as_deref().unwrap_or("of this pod"));
+        // The whole URL of a proxy may contain a password.
+        let proxy = config.proxy_url.as_ref().and_then(|proxy| proxy.host());
+        let through = proxy.map(|proxy| format!(" through the proxy {proxy}")).unwrap_or_default();
+        let name = format!("{} ({host}{through})", context.as_deref().unwrap_or("of this pod"));
         let flags = [
             arguments.kubeconfig.as_ref().map(|file| format!("--kubeconfig {}", file.display())),
             context.map(|context| format!("--context {context}")),

@@ -2,6 +2,8 @@
 
 pub mod cluster;
 mod connection;
+mod forward_proxy;
+mod kubeconfig;
 mod local;
 mod no_leader;
 mod target;

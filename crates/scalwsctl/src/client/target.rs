@@ -4,8 +4,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::ClientError;
-use super::cluster::{self, Cluster};
+use super::cluster::Cluster;
+use super::{ClientError, kubeconfig};
 use crate::cli::TargetArguments;
 use crate::state::{DEFAULT, up_file};
 
@@ -40,7 +40,7 @@ impl Target {
         let is_named =
             arguments.kubeconfig.is_some() || arguments.context.is_some() || arguments.controller_namespace.is_some();
         let has_up = !is_named && up_file(Path::new(DEFAULT)).exists();
-        match (has_up, is_named || cluster::is_configured()) {
+        match (has_up, is_named || kubeconfig::is_configured()) {
             (false, true) => Ok(Target::Cluster(Arc::new(Cluster::open(arguments).await?))),
             (true, false) => Ok(Target::Up(DEFAULT.into())),
             (true, true) => Err(ClientError::Permanent(format!(

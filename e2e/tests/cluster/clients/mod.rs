@@ -1,6 +1,7 @@
 //! These tests run real clients and servers through the proxy.
 
 mod curl;
+mod forward_proxy;
 mod h2spec;
 mod kubectl;
 mod program;
