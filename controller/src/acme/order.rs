@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use config::ChallengeBody;
 use instant_acme::{
-    Account, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType, Identifier, NewOrder, Order,
-    OrderStatus, RetryPolicy,
+    Account, AuthorizationState, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType,
+    Identifier, NewOrder, Order, OrderStatus, Problem, RetryPolicy,
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -25,6 +25,8 @@ use super::record::{Certificate, OpenOrder, Record};
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_secs(120));
 /// How long proxies may take to acknowledge a challenge before they are named.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
+/// How long an order may stay pending without an error, in retry delays. That is 10 minutes by default.
+const VALIDATION_RETRY_DELAYS: i64 = 5;
 
 /// Why an attempt ended without a certificate.
 pub(super) enum Fault {
@@ -48,6 +50,14 @@ impl From<instant_acme::Error> for Fault {
 
 fn fault(kind: ErrorKind, message: &str) -> Fault {
     Fault::Ca(CaError::new(kind, message))
+}
+
+fn rejection(problem: &Problem) -> Fault {
+    Fault::Ca(CaError { kind: ErrorKind::Rejected, ..CaError::of_problem(problem) })
+}
+
+fn challenge_error(authorization: &AuthorizationState) -> Option<Problem> {
+    authorization.challenges.iter().find_map(|challenge| challenge.error.clone())
 }
 
 impl Record {
@@ -76,6 +86,9 @@ impl Attempt<'_> {
         if order.state().status == OrderStatus::Pending {
             self.authorize(&mut order).await?;
             let polled = order.poll_ready(&POLLING).await;
+            if matches!(polled, Err(instant_acme::Error::Timeout(_))) {
+                return Err(self.unfinished_validation(&mut order).await);
+            }
             check(&mut order, polled).await?;
         }
         if order.state().status == OrderStatus::Ready {
@@ -166,6 +179,40 @@ impl Attempt<'_> {
         Ok(())
     }
 
+    /// Decides about an order that is still pending after polling.
+    ///
+    /// A CA may retry a failed validation for a day, and keep the challenge `processing` meanwhile (RFC 8555 section
+    /// 8.2). Its `Retry-After` is then the time of its own next try, and no reason to delay a new order.
+    async fn unfinished_validation(&self, order: &mut Order) -> Fault {
+        let record = &self.loaded.record;
+        let mut authorizations = order.authorizations();
+        let mut authorization = authorizations.next().await.and_then(Result::ok);
+        let problem = authorization.as_deref().and_then(challenge_error);
+
+        let deadline = now() - self.context.settings.retry_delay * VALIDATION_RETRY_DELAYS;
+        let is_overdue = record.state.order.as_ref().is_some_and(|open| open.created_at < deadline);
+        if problem.is_none() && !is_overdue {
+            return fault(ErrorKind::Unavailable, "the CA is still validating the host");
+        }
+
+        // The next order could otherwise get the same authorization. Not every CA supports this.
+        if let Some(authorization) = &mut authorization
+            && let Err(error) = authorization.deactivate().await
+        {
+            tracing::debug!(host = %record.host.host, %error, "failed to deactivate an authorization");
+        }
+
+        if let Some(problem) = problem {
+            return rejection(&problem);
+        }
+        let message = format!(
+            "the CA has not finished the validation and gives no reason; check that the DNS records of {} point to \
+             the fleet, and that the CA can reach its port 80",
+            record.host.host
+        );
+        fault(ErrorKind::Rejected, &message)
+    }
+
     /// Waits until all ready proxies, at least one, serve the challenge. The CA may reach any of them.
     async fn wait_for_proxies(&self, AcmeChallenge { host, token, .. }: &AcmeChallenge) -> anyhow::Result<()> {
         let Attempt { context, loaded, .. } = self;
@@ -210,10 +257,9 @@ async fn check<T>(order: &mut Order, result: Result<T, instant_acme::Error>) -> 
     let of_order = order.state().error.clone();
     let mut authorizations = order.authorizations();
     let authorization = authorizations.next().await.and_then(Result::ok);
-    let of_challenge =
-        authorization.and_then(|one| one.challenges.iter().find_map(|challenge| challenge.error.clone()));
+    let of_challenge = authorization.as_deref().and_then(challenge_error);
     Err(match of_challenge.or(of_order) {
-        Some(problem) => Fault::Ca(CaError { kind: ErrorKind::Rejected, ..CaError::of_problem(&problem) }),
+        Some(problem) => rejection(&problem),
         None => fault(ErrorKind::Rejected, "the order has expired or is invalid, and the CA gives no reason"),
     })
 }

@@ -1,4 +1,4 @@
-//! Caps the orders of each namespace, so that one tenant cannot use up the CA's rate limits. Times are Unix seconds.
+//! Caps the orders of each namespace, so that one tenant cannot use up the orders of the fleet's account. Times are Unix seconds.
 
 use std::collections::HashMap;
 

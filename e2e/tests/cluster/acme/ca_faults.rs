@@ -5,11 +5,14 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use e2e::acme::PebbleOptions;
 use e2e::shop::Pair;
+use serde_json::Value;
 use status::AcmeState;
 
-use super::fixture::{Fixture, Options, TEAM};
+use super::fixture::{Fixture, Options, PROXIES, TEAM};
 use super::interceptor::Fault;
-use super::interceptor::endpoint::{ANY, AUTHORIZATION, CERTIFICATE, DIRECTORY, FINALIZE, NEW_ACCOUNT, NEW_ORDER};
+use super::interceptor::endpoint::{
+    ANY, AUTHORIZATION, CERTIFICATE, DIRECTORY, FINALIZE, NEW_ACCOUNT, NEW_ORDER, ORDER,
+};
 use super::objects::ingress;
 use super::store;
 
@@ -34,6 +37,47 @@ fn a_faulty_ca_only_delays_certificates_and_the_delay_survives_a_restart() -> Re
     a_short_retry_after_is_obeyed(&fixture).context("a short Retry-After")?;
     an_absurd_retry_after_is_bounded(&fixture).context("an absurd Retry-After")?;
     delays_survive_a_restart(&mut fixture).context("a restart")?;
+    fixture.finish()
+}
+
+/// Shows a failed order or authorization as a CA does that retries the validation (RFC 8555, section 8.2).
+fn still_processing(body: &str) -> String {
+    let mut object: Value = serde_json::from_str(body).unwrap_or_default();
+    if object["status"] != "invalid" {
+        return body.to_owned();
+    }
+
+    object["status"] = "pending".into();
+    object["error"] = Value::Null;
+    for challenge in object["challenges"].as_array_mut().into_iter().flatten() {
+        challenge["status"] = "processing".into();
+    }
+    object.to_string()
+}
+
+fn still_processing_without_a_reason(body: &str) -> String {
+    still_processing(body).replace(r#""error":{"#, r#""hidden":{"#)
+}
+
+#[test]
+fn a_validation_that_stays_in_processing_shows_its_cause_and_gets_a_new_order() -> Result<()> {
+    let Some(mut fixture) = start("an ACME CA that retries validations")? else { return Ok(()) };
+    fixture.run_controllers("--acme-retry-delay 1s")?;
+    fixture.interceptor.inject(ORDER, Fault::RewriteAndPostpone(still_processing));
+
+    let cases = [
+        ("explained.example.com", Fault::Rewrite(still_processing), "connection refused"),
+        ("silent.example.com", Fault::Rewrite(still_processing_without_a_reason), "check that the DNS records"),
+    ];
+    for (host, authorization, cause) in cases {
+        fixture.interceptor.inject(AUTHORIZATION, authorization);
+        fixture.pebble.resolve(host, [127, 0, 4, 99].into());
+        fixture.apply(&[ingress(TEAM, host)])?;
+        fixture.wait_state(TEAM, host, AcmeState::Failed, cause)?;
+
+        fixture.pebble.resolve_round_robin(host, &PROXIES);
+        fixture.wait_served(host)?;
+    }
     fixture.finish()
 }
 

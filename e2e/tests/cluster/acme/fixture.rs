@@ -24,7 +24,8 @@ use super::store::{self, Record, Store};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The addresses of the default fleet's proxies. Every validation reaches all three.
-const PROXIES: [Ipv4Addr; 3] = [Ipv4Addr::new(127, 0, 4, 1), Ipv4Addr::new(127, 0, 4, 2), Ipv4Addr::new(127, 0, 4, 3)];
+pub(super) const PROXIES: [Ipv4Addr; 3] =
+    [Ipv4Addr::new(127, 0, 4, 1), Ipv4Addr::new(127, 0, 4, 2), Ipv4Addr::new(127, 0, 4, 3)];
 /// The namespace that every test has.
 pub(super) const TEAM: &str = "team";
 

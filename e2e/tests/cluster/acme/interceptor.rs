@@ -60,6 +60,8 @@ pub(super) enum Fault {
     EndlessBody,
     /// The body of a successful response is changed.
     Rewrite(fn(&str) -> String),
+    /// The same, and the response asks the client to come back in a day.
+    RewriteAndPostpone(fn(&str) -> String),
 }
 
 impl Fault {
@@ -163,7 +165,7 @@ impl Interceptor {
                 *count += 1;
             }
         };
-        if !matches!(fault, Some(Fault::HoldResponse | Fault::Rewrite(_))) {
+        if !matches!(fault, Some(Fault::HoldResponse | Fault::Rewrite(_) | Fault::RewriteAndPostpone(_))) {
             count();
         }
         match fault {
@@ -185,7 +187,7 @@ impl Interceptor {
         head.headers.remove(TRANSFER_ENCODING);
         let mut pebble = Connection::open_tls_at(self.pebble, "127.0.0.1", &self.pebble_certificate).await?;
         let locked = self.pebble_lock.lock().await;
-        let reply = pebble.request(Request::from_parts(head, Full::new(body))).await?;
+        let mut reply = pebble.request(Request::from_parts(head, Full::new(body))).await?;
         drop(locked);
         let mut body = String::from_utf8(reply.body.to_vec())?;
         // A rejected nonce passes, so that the fault hits the request that takes effect.
@@ -201,6 +203,11 @@ impl Interceptor {
                 Some(Fault::Rewrite(rewrite)) => {
                     count();
                     body = rewrite(&body);
+                }
+                Some(Fault::RewriteAndPostpone(rewrite)) => {
+                    count();
+                    body = rewrite(&body);
+                    reply.headers.insert(RETRY_AFTER, 86_400.into());
                 }
                 _ => {}
             }
