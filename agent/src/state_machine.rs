@@ -84,6 +84,7 @@ struct Proxy {
     hangs: bool,
     version: String,
     schema: u32,
+    lacks_rate_limit_store: bool,
 }
 
 /// The complete state of an agent.
@@ -167,6 +168,7 @@ impl Agent {
                 self.proxy.connected = true;
                 self.proxy.version = config.version.clone();
                 self.proxy.schema = config.schema;
+                self.proxy.lacks_rate_limit_store = !config.has_rate_limit_store;
             }
             core::Input::Down => self.proxy.connected = false,
             // The remaining effects for this file, including its ACK, depend on the failed write.
@@ -240,6 +242,7 @@ impl Agent {
             scalwsd_state: facts.scalwsd.as_str().to_owned(),
             // Set in `step_session`, which knows the time.
             served: Vec::new(),
+            lacks_rate_limit_store: self.proxy.lacks_rate_limit_store,
         })));
     }
 

@@ -230,6 +230,9 @@ impl SessionHandler for Sessions {
                     scalwsd_version: facts.scalwsd_version.clone(),
                 });
                 record(AgentEvent::Served(facts.served));
+                if facts.lacks_rate_limit_store {
+                    record(AgentEvent::NoRateLimitStore);
+                }
                 record(AgentEvent::Heartbeats { every_ms: self.heartbeat_ms() });
             }
             Event::HeartbeatReply { proxy_down } => {

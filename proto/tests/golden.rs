@@ -70,6 +70,7 @@ fn the_encoding_is_stable() {
         scalwsd_version: "v".to_owned(),
         scalwsd_state: "s".to_owned(),
         served: Vec::new(),
+        lacks_rate_limit_store: false,
     });
     let applied = agent_message::Message::Applied(Applied {
         version,

@@ -150,6 +150,7 @@ impl Scalwsd {
             start: format!("start-{}", self.starts),
             version: "test".to_owned(),
             schema: 1,
+            has_rate_limit_store: false,
             journal: self.journal.clone(),
             commit: self.commit,
             root: self.root(),

@@ -105,6 +105,9 @@ pub struct Overview {
     /// Describes the budgets of which 80 % or more is used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nearly_full_budgets: Vec<String>,
+    /// The first 100 RoutePolicies with `limits.fleetWide` that a proxy without a rate limit store serves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub policies_without_store: Vec<String>,
     /// The changes of the last ten minutes without their effects, oldest first; at most 50.
     pub changes: Vec<ChangeRecord>,
     /// Why the controller may be missing changes: a watch is failing.

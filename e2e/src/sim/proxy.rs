@@ -232,6 +232,7 @@ impl Proxy {
             start: format!("start-{}", self.starts),
             version: "simulated".to_owned(),
             schema: 1,
+            has_rate_limit_store: false,
             journal: self.journal.clone(),
             commit: self.commit,
             root: self.root(),

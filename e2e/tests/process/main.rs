@@ -15,6 +15,7 @@ mod logins;
 mod poison;
 mod previous_release;
 mod random_edits;
+mod rate_limit_store;
 mod safe_changes;
 mod secret_leaks;
 mod serial;

@@ -64,6 +64,7 @@ impl Report {
         events.extend(self.rollout_event(object));
         events.extend(self.owner_change_events(object));
         events.extend(self.acme_events(object));
+        events.extend(self.rate_limit_store_event(object));
         events.extend(self.file_events(object));
         events.extend(self.rejection_events(object));
         let mut seen = std::collections::BTreeSet::new();
@@ -120,7 +121,7 @@ mod tests {
 
     use super::*;
     use crate::report::certificates::revocation_lists;
-    use crate::report::objects::ownership;
+    use crate::report::objects::{ownership, rate_limit_store};
     use crate::source::cluster::UNREADABLE;
 
     #[test]
@@ -134,7 +135,7 @@ mod tests {
             .map(|reason| reason.as_str())
             .chain(own)
             .chain([NO_ENDPOINTS, revocation_lists::EXPIRING, revocation_lists::EXPIRED])
-            .chain([ownership::OWNER_CHANGED, ownership::CONTESTED])
+            .chain([ownership::OWNER_CHANGED, ownership::CONTESTED, rate_limit_store::MISSING])
             .chain(["RollingOut", "RolledBack", "RolledOut"])
             .chain(crate::report::certificates::acme::REASONS)
             .collect();

@@ -8,6 +8,7 @@ pub(super) mod liveness;
 pub(super) mod object_log;
 pub(crate) mod ownership;
 pub(crate) mod provisioning;
+mod rate_limit_store;
 mod rejections;
 mod resource_users;
 mod unclaimed;

@@ -99,6 +99,14 @@ impl Report {
                 recount(applied_counts, previous, agent);
             }
             AgentEvent::Served(served) => agent.served_earlier = ServedEarlier::new(served, now_us),
+            AgentEvent::NoRateLimitStore => {
+                agent.lacks_rate_limit_store = true;
+                // The other agents of a fleet add nothing to the warnings.
+                let mut others = agents.iter().filter(|(other, _)| *other != agent_name);
+                if !others.any(|(_, other)| other.has_stream && other.lacks_rate_limit_store) {
+                    self.mark_policies_without_store_dirty();
+                }
+            }
             AgentEvent::Heartbeats { every_ms } => agent.heartbeat_us = Some(every_ms * 1_000),
             AgentEvent::HeartbeatReply { proxy_down } => {
                 if std::mem::replace(&mut agent.proxy_down, proxy_down) {

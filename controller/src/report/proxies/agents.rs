@@ -60,6 +60,8 @@ pub struct Agent {
     pub uid: String,
     /// The `scalwsd` release.
     pub scalwsd_version: String,
+    /// Whether `scalwsd` runs without a store for fleet-wide rate limits.
+    pub(crate) lacks_rate_limit_store: bool,
     /// The last acknowledged version.
     pub applied: Option<Version>,
     /// The root digest of that version.
@@ -144,6 +146,8 @@ pub enum AgentEvent {
     },
     /// The roots that Hello lists as served, newest first, with their ages in milliseconds.
     Served(Vec<(Prefix, u64)>),
+    /// Hello says that `scalwsd` runs without a store for fleet-wide rate limits.
+    NoRateLimitStore,
     /// The agent must acknowledge heartbeats from now on.
     Heartbeats {
         /// The interval in milliseconds.

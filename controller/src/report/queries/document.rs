@@ -48,6 +48,8 @@ impl Report {
         others.extend(self.users_of_expired().chain(self.users_of_kept()).chain(self.acme.troubled()).cloned());
         others.extend(self.users_of_old_revocation_lists().cloned());
         others.extend(self.objects.proxy_fleets.iter().filter(|fleet| self.is_stalled(fleet)).cloned());
+        let policies_without_store = self.policies_without_store();
+        others.extend(policies_without_store.iter().copied().cloned());
         let mut refused = Vec::new();
         let mut partly = Vec::new();
         let mut warned = Vec::new();
@@ -67,6 +69,7 @@ impl Report {
             unconfirmed: self.objects.unconfirmed.clone(),
             fleets: self.fleet_statuses(now_us),
             nearly_full_budgets: self.budgets.iter().take(MAX_LISTED).map(ToString::to_string).collect(),
+            policies_without_store: policies_without_store.iter().take(MAX_LISTED).map(ToString::to_string).collect(),
             stale_reason: None,
             changes: self.recent_changes(now_us),
             objects: self.objects.drafts.len(),

@@ -143,6 +143,8 @@ pub struct ConfigResponse {
     pub version: String,
     /// The highest supported schema version.
     pub schema: u32,
+    /// Whether `--rate-limit-store` is set. The store may be down.
+    pub has_rate_limit_store: bool,
     /// The journal ID, if the configuration came from a journal.
     pub journal: Option<String>,
     /// The active commit; 0 before the first.

@@ -235,6 +235,7 @@ impl AgentSession {
                 scalwsd_version: facts.scalwsd_version,
                 scalwsd_state: facts.scalwsd_state,
                 served: served.collect(),
+                lacks_rate_limit_store: facts.lacks_rate_limit_store,
             }),
             out,
         );

@@ -157,5 +157,6 @@ fn facts(hello: Hello) -> Result<HelloFacts, ProtocolError> {
         scalwsd_version: wire::truncate(hello.scalwsd_version, MAX_FIELD_LEN),
         scalwsd_state: wire::truncate(hello.scalwsd_state, MAX_FIELD_LEN),
         served: served.map_while(|served| Some((wire::prefix(&served.root).ok()?, served.age_ms))).collect(),
+        lacks_rate_limit_store: hello.lacks_rate_limit_store,
     })
 }

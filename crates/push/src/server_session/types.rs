@@ -71,6 +71,8 @@ pub struct HelloFacts {
     pub scalwsd_state: String,
     /// The latest roots that `scalwsd` has served without interruption, newest first, with their ages in milliseconds.
     pub served: Vec<(Prefix, u64)>,
+    /// Whether `scalwsd` runs without a store for fleet-wide rate limits.
+    pub lacks_rate_limit_store: bool,
 }
 
 /// A notification from a session to the controller.

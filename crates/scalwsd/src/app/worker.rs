@@ -182,6 +182,7 @@ pub(super) async fn run_standalone(file: &Path, common: &Common) -> anyhow::Resu
 fn configure(worker: &Worker, common: &Common) {
     worker.members.set_tcp_timeout(Duration::from_secs(common.tcp_timeout.into()));
     if let Some(settings) = common.rate_limit_store.settings() {
+        worker.loader.has_rate_limit_store.store(true, Ordering::Relaxed);
         tokio::spawn(Arc::clone(&worker.rate_limit_store).maintain(settings));
     }
 }

@@ -51,6 +51,8 @@ pub struct Loader {
     proxy: Arc<Proxy>,
     start: String,
     draining: AtomicBool,
+    /// Set at the start if `--rate-limit-store` is.
+    pub(crate) has_rate_limit_store: AtomicBool,
 }
 
 struct Inner {
@@ -145,7 +147,14 @@ impl Loader {
         };
         let start = format!("{:032x}", rand::random::<u128>());
         let status = ArcSwap::default();
-        Loader { inner: Mutex::new(inner), status, proxy, start, draining: AtomicBool::new(false) }
+        Loader {
+            inner: Mutex::new(inner),
+            status,
+            proxy,
+            start,
+            draining: AtomicBool::new(false),
+            has_rate_limit_store: AtomicBool::new(false),
+        }
     }
 
     /// Sets the resources that [`Loader::load_volume`] disables.
@@ -215,6 +224,7 @@ impl Loader {
             start: self.start.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             schema: config::SCHEMA_VERSION,
+            has_rate_limit_store: self.has_rate_limit_store.load(Ordering::Relaxed),
             journal: status.loaded.journal.clone(),
             commit: status.loaded.commit,
             root: status.loaded.root(),

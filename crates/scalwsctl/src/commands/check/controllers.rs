@@ -57,6 +57,12 @@ pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) ->
                 let fix = "raise spec.settings.tenancy.budget of the fleet, or delete Ingresses and routes";
                 findings.push(Check("budgets").warning(usage.clone(), fix));
             }
+            for policy in &overview.policies_without_store {
+                let message = format!("{policy} has limits.fleetWide, but its proxies have no store and count alone");
+                let fix = "set the Helm value fleet.rateLimitStore.url, or remove fleetWide; a Gateway's own \
+                           fleet gets no store";
+                findings.push(Check("rate limits").warning(message, fix));
+            }
             let check = Check("objects");
             let all = count(overview.objects, "object");
             findings.push(match overview.troubled {

@@ -32,6 +32,7 @@ impl Agent {
             start: "counts".to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             schema: config::SCHEMA_VERSION,
+            has_rate_limit_store: false,
             journal: None,
             commit: 0,
             root,
