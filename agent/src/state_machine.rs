@@ -56,7 +56,7 @@ pub enum Output<'a> {
     Queued(&'a core::Input),
     /// The controller sent Welcome with this desired version and root.
     Welcomed(Version, Digest),
-    /// The leader could not renew its Lease. Keep the stream and try other controller replicas.
+    /// The controller cannot access the Lease. Keep the stream and try other controller replicas.
     LeaderUnsure,
     /// Take a sample of the proxy's traffic and report it with [`Input::Traffic`]. A failure needs no report.
     SampleTraffic,
@@ -138,6 +138,11 @@ impl Agent {
     /// Returns until when the member sets count as current, or `None` if they are stale.
     pub fn current_until_ms(&self) -> Option<u64> {
         self.stream.as_ref()?.session.current_until()
+    }
+
+    /// Returns until when a controller's report of an API server outage is valid, if there is one.
+    pub fn outage_until_ms(&self) -> Option<u64> {
+        self.stream.as_ref()?.session.outage_until()
     }
 
     /// Returns the trace ID of the transfer in progress, if it is traced.

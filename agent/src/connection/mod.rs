@@ -43,7 +43,7 @@ pub struct Opened {
     pub response_ms: u64,
     /// Reports how the stream ended.
     pub ended: oneshot::Sender<Ended>,
-    /// Reports whether the leader has failed to renew its Lease.
+    /// Reports whether the controller cannot access the Lease.
     pub unsure: watch::Sender<bool>,
 }
 

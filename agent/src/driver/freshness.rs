@@ -1,4 +1,4 @@
-//! Tells `scalwsd` for how long its member sets count as current.
+//! Tells `scalwsd` for how long its member sets count as current, and whether the API server is unavailable.
 //!
 //! A confirmation expires unless it is renewed, so `scalwsd` also notices an agent that has crashed or hangs.
 
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use proxy_api::AdminClient;
-use proxy_api::admin::AdminError;
+use proxy_api::admin::{AdminError, PutFreshness};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -17,12 +17,21 @@ const RENEW: Duration = Duration::from_millis(500);
 /// Interval between connection attempts. A restarted `scalwsd` counts as stale until its first confirmation.
 const RETRY: Duration = Duration::from_millis(20);
 
+/// Until when the statements of the controller are valid.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Deadlines {
+    /// `None` if the member sets are stale.
+    pub(super) current: Option<Instant>,
+    /// `None` unless the controller reports that the API server is unavailable.
+    pub(super) outage: Option<Instant>,
+}
+
 /// Reports freshness to `scalwsd` until it is dropped.
-pub(super) struct FreshnessReporter(watch::Sender<Option<Instant>>);
+pub(super) struct FreshnessReporter(watch::Sender<Deadlines>);
 
 impl FreshnessReporter {
     pub(super) fn spawn(socket: PathBuf) -> FreshnessReporter {
-        let (sender, mut until) = watch::channel(None);
+        let (sender, mut until) = watch::channel(Deadlines::default());
         tokio::spawn(async move {
             while until.has_changed().is_ok() {
                 // The other client tasks log connection errors.
@@ -33,20 +42,28 @@ impl FreshnessReporter {
         FreshnessReporter(sender)
     }
 
-    /// Sets until when the member sets are current; `None` if they are stale.
-    pub(super) fn set(&self, until: Option<Instant>) {
-        // Every message extends the deadline. That can wait for the next renewal.
-        self.0.send_if_modified(|old| std::mem::replace(old, until).is_some() != until.is_some());
+    pub(super) fn set(&self, new: Deadlines) {
+        // Every message extends a deadline. That can wait for the next renewal.
+        self.0.send_if_modified(|stored| {
+            let old = std::mem::replace(stored, new);
+            old.current.is_some() != new.current.is_some() || old.outage.is_some() != new.outage.is_some()
+        });
     }
 }
 
+/// Returns the validity of a confirmation that is sent now.
+fn remaining_ms(deadline: Option<Instant>) -> u32 {
+    let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+    left.unwrap_or_default().min(VALID_MAX).as_millis() as u32
+}
+
 /// Sends confirmations on one connection until it closes.
-async fn report(socket: &Path, until: &mut watch::Receiver<Option<Instant>>) -> Result<(), AdminError> {
+async fn report(socket: &Path, until: &mut watch::Receiver<Deadlines>) -> Result<(), AdminError> {
     let mut client = AdminClient::connect(socket).await?;
     let mut closed = client.closed();
     loop {
-        let left = until.borrow_and_update().map(|until| until.saturating_duration_since(Instant::now()));
-        client.put_freshness(left.unwrap_or_default().min(VALID_MAX).as_millis() as u32).await?;
+        let Deadlines { current, outage } = *until.borrow_and_update();
+        client.put_freshness(PutFreshness { valid_ms: remaining_ms(current), outage_ms: remaining_ms(outage) }).await?;
         tokio::select! {
             () = sleep(RENEW) => {}
             changed = until.changed() => if changed.is_err() { return Ok(()) },

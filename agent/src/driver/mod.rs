@@ -27,7 +27,7 @@ use crate::proxy_client::{self, Call, Event};
 use crate::state_machine::{Agent, HELLO_WAIT_MS, Input, Output};
 use crate::status::Status;
 use crate::volume::Volume;
-use freshness::FreshnessReporter;
+use freshness::{Deadlines, FreshnessReporter};
 use ticket_keys::TicketKeyRelay;
 
 /// Maximum queued outgoing messages. Beyond this, the controller is considered unresponsive.
@@ -188,7 +188,7 @@ impl Driver {
             self.send_hello();
             self.update_status();
             self.flush();
-            self.freshness.set(self.agent.current_until_ms().map(|ms| self.began + Duration::from_millis(ms)));
+            self.report_freshness();
 
             let due = self.deadline();
             tokio::select! {
@@ -219,6 +219,13 @@ impl Driver {
             }
             self.drain();
         }
+    }
+
+    fn report_freshness(&self) {
+        let instant = |ms| self.began + Duration::from_millis(ms);
+        let current = self.agent.current_until_ms().map(instant);
+        let outage = self.agent.outage_until_ms().map(instant);
+        self.freshness.set(Deadlines { current, outage });
     }
 
     /// Returns when the state machine needs a tick, or a new stream must send its Hello, whichever is earlier.
@@ -313,7 +320,7 @@ impl Driver {
                     self.status.connected.set(1);
                 }
                 (Output::LeaderUnsure, Some(stream)) => {
-                    tracing::warn!("leader failed to renew its Lease; keeping the current configuration");
+                    tracing::warn!(repeats = true, "the controller cannot access the Lease; keeping the configuration");
                     stream.unsure.send_replace(true);
                 }
                 (Output::SampleTraffic, Some(_)) => self.traffic.request(),

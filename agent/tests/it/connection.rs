@@ -1,6 +1,7 @@
 //! Tests the connection and the driver against a real push server and a fake `scalwsd`.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use agent::connection;
@@ -277,6 +278,21 @@ async fn scalwsd_is_told_whether_its_members_are_current() {
     until("a restarted scalwsd is told", || is_current() == Some(true)).await;
     drop(leader);
     until("the loss of the leader is reported", || is_current() == Some(false)).await;
+}
+
+#[tokio::test]
+async fn scalwsd_is_told_of_an_api_server_outage_only_while_a_controller_reports_it() {
+    let (_, ca) = crate::fake_controller::ca();
+    let follower = Controller::replica(&ca, "127.0.0.3", 1, Role::Standby, 200);
+    let agent = Agent::start(vec![follower.addresses.clone()], &ca);
+    let has_outage = || agent.fake.scalwsd.lock().unwrap().outage_ms > 0;
+    for is_unavailable in [true, false, true] {
+        follower.handler.api_server_unavailable.store(is_unavailable, Ordering::SeqCst);
+        until("the report is passed on", || has_outage() == is_unavailable).await;
+        assert_eq!(agent.fake.scalwsd.lock().unwrap().valid_ms, Some(0), "the members stay stale");
+    }
+    drop(follower);
+    until("the report ends with its stream", || !has_outage()).await;
 }
 
 #[tokio::test]

@@ -58,6 +58,7 @@ impl Authenticator for Tokens {
 pub struct TestHandler {
     pub fleet: SharedFleet,
     pub role: watch::Sender<Role>,
+    pub api_server_unavailable: AtomicBool,
     heartbeat_ms: u64,
     pub events: Mutex<Vec<Event>>,
 }
@@ -72,6 +73,10 @@ impl SessionHandler for TestHandler {
 
     fn role(&self) -> watch::Receiver<Role> {
         self.role.subscribe()
+    }
+
+    fn is_api_server_unavailable(&self) -> bool {
+        self.api_server_unavailable.load(Ordering::SeqCst)
     }
 
     fn heartbeat_ms(&self) -> u64 {
@@ -131,6 +136,7 @@ impl Controller {
         let handler = Arc::new(TestHandler {
             fleet: SharedFleet::new(Fleet::new(epoch)),
             role: watch::Sender::new(role),
+            api_server_unavailable: AtomicBool::new(false),
             heartbeat_ms,
             events: Mutex::default(),
         });

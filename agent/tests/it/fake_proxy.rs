@@ -120,7 +120,9 @@ async fn response(directory: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<I
             }
         }
         (&Method::PUT, "/v1/freshness") => {
-            scalwsd.valid_ms = Some(serde_json::from_slice::<PutFreshness>(&body).unwrap().valid_ms);
+            let PutFreshness { valid_ms, outage_ms } = serde_json::from_slice(&body).unwrap();
+            scalwsd.valid_ms = Some(valid_ms);
+            scalwsd.outage_ms = outage_ms;
             Response::default()
         }
         (&Method::GET, "/v1/upstreams") if scalwsd.failing_lists > 0 => {

@@ -105,6 +105,8 @@ pub struct Scalwsd {
     pub crashes: u64,
     /// The validity in the last `PUT /v1/freshness`.
     pub valid_ms: Option<u32>,
+    /// The validity of the outage report in that request.
+    pub outage_ms: u32,
     journal: Option<String>,
     commit: u64,
     pub state: BTreeMap<Key, Bytes>,

@@ -35,6 +35,8 @@ pub const HEARTBEAT_RANGE_MS: (u64, u64) = (100, 5_000);
 pub const SAMPLE_MS: u64 = 500;
 /// Number of missed heartbeats after which a stream is closed.
 pub const MISSES: u64 = 3;
+/// How long an agent stays with a follower that has no API server. Only that replica may be cut off, while another leads.
+pub const OUTAGE_SEARCH_MS: u64 = 10_000;
 /// Base timeout of a push. It restarts whenever the connection accepts a chunk.
 pub const PUSH_MS: u64 = 10_000;
 /// Additional timeout per MiB.

@@ -158,8 +158,10 @@ async fn metrics(admin: State<Admin>) -> impl IntoResponse {
 }
 
 async fn put_freshness(admin: State<Admin>, body: Body) -> Result<StatusCode, Response> {
-    let PutFreshness { valid_ms } = read(body).await?;
-    admin.members.freshness.confirm(clock::now_ms(), valid_ms);
+    let PutFreshness { valid_ms, outage_ms } = read(body).await?;
+    let now_ms = clock::now_ms();
+    admin.members.freshness.confirm(now_ms, valid_ms);
+    admin.members.freshness.report_outage(now_ms, outage_ms);
     Ok(StatusCode::NO_CONTENT)
 }
 

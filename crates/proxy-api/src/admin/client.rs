@@ -154,12 +154,12 @@ impl AdminClient {
         }
     }
 
-    /// Confirms that the member sets are current for `valid_ms`, or reports with 0 that they are stale.
+    /// Reports whether the member sets are current.
     ///
     /// # Errors
     /// Fails if `scalwsd` is unreachable.
-    pub async fn put_freshness(&mut self, valid_ms: u32) -> Result<(), AdminError> {
-        self.put("/v1/freshness", &PutFreshness { valid_ms }).await
+    pub async fn put_freshness(&mut self, freshness: PutFreshness) -> Result<(), AdminError> {
+        self.put("/v1/freshness", &freshness).await
     }
 
     /// Replaces the fleet's session ticket keys.

@@ -125,6 +125,8 @@ pub struct PatchMembers {
 pub struct PutFreshness {
     /// For how long they count as current without another confirmation. 0 reports that they are stale.
     pub valid_ms: u32,
+    /// For how long a controller's report that the API server is unavailable is valid, or 0 without such a report.
+    pub outage_ms: u32,
 }
 
 /// The set's current digest: the 200 response to PUT and PATCH, and the 409 response to PATCH.

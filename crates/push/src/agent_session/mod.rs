@@ -50,6 +50,8 @@ pub struct AgentSession {
     config: ConfigLane,
     members: MemberLane,
     freshness: Freshness,
+    /// Whether the last heartbeat has reported that the API server is unavailable.
+    api_server_unavailable: bool,
     /// The root reported in Hello, which may be stale by the time Welcome arrives.
     hello_root: Option<Digest>,
     proxy_down: bool,
@@ -74,6 +76,7 @@ impl AgentSession {
             config: ConfigLane::new(staging_limit),
             members: MemberLane::default(),
             freshness: Freshness::Stale,
+            api_server_unavailable: false,
             hello_root: None,
             proxy_down: false,
             sets_per_page: limits::MEMBER_SETS,
@@ -101,9 +104,18 @@ impl AgentSession {
 
     /// Returns until when the member sets count as current if nothing more arrives, or `None` if they are stale.
     pub fn current_until(&self) -> Option<u64> {
+        (self.is_live() && self.freshness == Freshness::Current).then(|| self.heartbeat_overdue_at())
+    }
+
+    /// Returns until when the controller's report of an API server outage is valid if nothing more arrives.
+    pub fn outage_until(&self) -> Option<u64> {
+        self.api_server_unavailable.then(|| self.heartbeat_overdue_at())
+    }
+
+    fn heartbeat_overdue_at(&self) -> u64 {
         // A busy controller delays a heartbeat by up to a fifth of the interval.
         let silence = self.heartbeat_ms + self.heartbeat_ms / 5 + HEARTBEAT_GRACE_MS;
-        (self.is_live() && self.freshness == Freshness::Current).then(|| self.last_received.saturating_add(silence))
+        self.last_received.saturating_add(silence)
     }
 
     /// Returns when the next [`Input::Tick`] is due.
@@ -363,6 +375,7 @@ impl AgentSession {
         }
         self.set_heartbeat(welcome.heartbeat_ms);
         self.phase = Phase::Live;
+        self.api_server_unavailable = false;
         self.freshness = Freshness::welcomed(member_root, local.members());
         out.push(Effect::Welcomed { version, root });
         // The controller would otherwise compute its delta from the stale root in Hello.
@@ -384,6 +397,7 @@ impl AgentSession {
         local: &dyn LocalState,
         out: &mut Vec<Effect>,
     ) -> Result<(), Stop> {
+        self.api_server_unavailable = heartbeat.api_server_unavailable;
         if self.phase == Phase::Live
             && let Some(target) = heartbeat.target.as_ref()
         {

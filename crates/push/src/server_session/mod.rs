@@ -8,6 +8,7 @@ mod hello;
 mod interest;
 pub mod measure;
 mod member_lane;
+mod outage;
 mod responses;
 mod types;
 
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use proto::v1::agent_message::Message as FromAgent;
 use proto::v1::controller_message::Message as ToAgent;
 use proto::v1::{
-    AgentMessage, ControllerMessage, Heartbeat, MemberSets, NotLeader, RetryAfter, Standby, Superseded, Target, Unsure,
+    AgentMessage, ControllerMessage, Heartbeat, MemberSets, NotLeader, RetryAfter, Standby, Superseded, Target,
 };
 use proxy_api::Digest;
 
@@ -28,6 +29,7 @@ use crate::{limits, rejection};
 use config_lane::ConfigLane;
 pub use interest::Interest;
 use member_lane::MemberLane;
+use outage::Outage;
 pub use types::*;
 
 #[derive(Debug)]
@@ -71,6 +73,7 @@ pub struct ServerSession {
     /// Alternates the lane that is polled first.
     members_first: bool,
     unsure_sent: bool,
+    outage: Outage,
     /// Whether Welcome was sent on this stream.
     welcomed: bool,
     /// The permit for a full sync, released at the first ACK or NACK or when it expires.
@@ -134,6 +137,7 @@ impl ServerSession {
             heartbeat_waits: false,
             members_first: false,
             unsure_sent: false,
+            outage: Outage::None,
             welcomed: false,
             permit: None,
             permit_retry: None,
@@ -359,11 +363,8 @@ impl ServerSession {
                 *notified = true;
                 Some(ToAgent::Standby(Standby { heartbeat_ms: self.heartbeat_on_the_wire() }))
             }
-            Phase::Parked { .. } if self.role == Role::Unsure && !self.unsure_sent => {
-                self.unsure_sent = true;
-                Some(ToAgent::Unsure(Unsure {}))
-            }
-            Phase::Parked { .. } | Phase::Epoch { .. } => self.heartbeat(now, None),
+            Phase::Parked { .. } => self.poll_parked(now),
+            Phase::Epoch { .. } => self.heartbeat(now, None),
             Phase::Welcome => Some(self.welcome(now, fleet)),
             Phase::Live => self.poll_lanes(now, fleet),
         };
@@ -468,7 +469,8 @@ impl ServerSession {
         self.next_heartbeat = now.saturating_add(self.heartbeat_ms);
         self.heartbeat_waits = false;
         let (Some(fleet), Some(lanes)) = (fleet, &self.lanes) else {
-            return Some(ToAgent::Heartbeat(Heartbeat::default()));
+            let api_server_unavailable = self.outage != Outage::None;
+            return Some(ToAgent::Heartbeat(Heartbeat { api_server_unavailable, ..Heartbeat::default() }));
         };
         Some(ToAgent::Heartbeat(Heartbeat {
             epoch: fleet.epoch(),
@@ -476,6 +478,7 @@ impl ServerSession {
             sample_traffic: fleet.is_sampled(&self.agent.uid),
             member_seq: lanes.members.seq(),
             member_root: lanes.members.expected_root(fleet).map(|root| wire::raw(&root)).unwrap_or_default(),
+            api_server_unavailable: false,
         }))
     }
 }

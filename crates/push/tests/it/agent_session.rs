@@ -741,7 +741,7 @@ fn heartbeats_detect_divergence() {
             target: Some(Target { generation, root }),
             member_seq: 0,
             member_root,
-            sample_traffic: false,
+            ..Heartbeat::default()
         })
     };
     let effects = fixture.receive(beat(1, raw(root), raw(MemberTree::default().root())));
@@ -886,7 +886,7 @@ fn resyncing(same: bool) -> Fixture {
 
 fn heartbeat_at(fixture: &mut Fixture, member_seq: u64, member_root: Bytes) {
     let target = Some(Target { generation: 1, root: raw(fixture.volume.tree.root()) });
-    fixture.receive(Down::Heartbeat(Heartbeat { epoch: 5, target, member_seq, member_root, sample_traffic: false }));
+    fixture.receive(Down::Heartbeat(Heartbeat { epoch: 5, target, member_seq, member_root, ..Heartbeat::default() }));
 }
 
 #[test]
@@ -901,6 +901,21 @@ fn members_are_current_only_while_a_leader_is_heard_and_sure() {
         fixture.receive(Down::Heartbeat(Heartbeat::default()));
         assert_eq!(fixture.session.current_until(), None);
     }
+}
+
+#[test]
+fn a_report_of_an_api_server_outage_lasts_until_the_next_heartbeat_is_overdue_or_has_none() {
+    let outage = || Down::Heartbeat(Heartbeat { api_server_unavailable: true, ..Heartbeat::default() });
+    let mut fixture = resyncing(true);
+    fixture.receive(Down::Unsure(Unsure {}));
+    assert_eq!(fixture.session.outage_until(), None, "a controller of the previous release reports no outage");
+
+    fixture.now = 6_000;
+    fixture.receive(outage());
+    assert_eq!((fixture.session.current_until(), fixture.session.outage_until()), (None, Some(13_000)));
+
+    fixture.receive(Down::Heartbeat(Heartbeat::default()));
+    assert_eq!(fixture.session.outage_until(), None);
 }
 
 #[test]

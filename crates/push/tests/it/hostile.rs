@@ -165,7 +165,15 @@ fn down() -> impl Strategy<Value = Down> {
             }
         ),
         (number(), target(), number(), digest()).prop_map(|(epoch, target, member_seq, member_root)| {
-            Down::Heartbeat(Heartbeat { epoch, target, member_seq, member_root, sample_traffic: member_seq % 2 == 1 })
+            let (sample_traffic, api_server_unavailable) = (member_seq % 2 == 1, epoch % 2 == 1);
+            Down::Heartbeat(Heartbeat {
+                epoch,
+                target,
+                member_seq,
+                member_root,
+                sample_traffic,
+                api_server_unavailable,
+            })
         }),
         Just(Down::SendBuckets(SendBuckets {})),
         Just(Down::SendMemberBuckets(SendMemberBuckets {})),

@@ -1181,6 +1181,44 @@ fn before_the_first_publication_and_without_a_lead_a_stream_is_parked_and_kept_a
     assert_eq!(fixture.names(), ["Welcome", "Begin"]);
 }
 
+/// Returns the names of the pending messages, with "Outage" for a heartbeat that reports one.
+fn names_with_outages(fixture: &mut Fixture) -> Vec<&'static str> {
+    let is_outage = |message: &Down| matches!(message, Down::Heartbeat(heartbeat) if heartbeat.api_server_unavailable);
+    fixture.poll_all().iter().map(|message| if is_outage(message) { "Outage" } else { name(message) }).collect()
+}
+
+#[test]
+fn a_leader_reports_an_api_server_outage_once_it_stops_serving_and_before_its_agents_leave() {
+    let mut fixture = Fixture::new(put("a", "1"));
+    fixture.receive(Up::Hello(hello()));
+    fixture.poll_all();
+    fixture.applied();
+    fixture.session.set_api_server_unavailable(true);
+    fixture.later(5_000);
+    assert_eq!(names_with_outages(&mut fixture), ["Heartbeat"]);
+
+    fixture.input(Input::Role(Role::Unsure));
+    assert_eq!(names_with_outages(&mut fixture), ["Outage", "Unsure"]);
+
+    fixture.session.set_api_server_unavailable(false);
+    fixture.later(5_000);
+    assert_eq!(names_with_outages(&mut fixture), ["Heartbeat"]);
+}
+
+#[test]
+fn a_follower_reports_an_api_server_outage_at_once_and_later_makes_the_agent_try_other_replicas() {
+    let mut fixture = Fixture::new(put("a", "1"));
+    fixture.input(Input::Role(Role::Standby));
+    fixture.session.set_api_server_unavailable(true);
+    fixture.receive(Up::Hello(hello()));
+    assert_eq!(names_with_outages(&mut fixture), ["Standby", "Outage"]);
+
+    fixture.later(limits::OUTAGE_SEARCH_MS - 1);
+    assert_eq!(names_with_outages(&mut fixture), ["Outage"]);
+    fixture.later(1);
+    assert_eq!(names_with_outages(&mut fixture), ["Unsure"]);
+}
+
 fn to_not_leader(at: &str) -> Input {
     Input::Role(Role::NotLeader { leader_address: Some(at.to_owned()), retry_ms: 70 })
 }

@@ -65,7 +65,7 @@ impl Pool {
         let is_usable = |member: &Member| {
             !tried.contains(&member.address) && !member.is_backing_off(clock::now_ms()) && !member.is_ejected()
         };
-        let member = if staleness == Staleness::Recent { choose() } else { None };
+        let member = if staleness == Staleness::Expired { None } else { choose() };
         // A failing member is a last resort if the cluster IP fails too, but one that was tried is not.
         let is_last_resort = |member: &Member| !tried.contains(&member.address) && !is_usable(&cluster_ip);
         let member = member.filter(|load| is_usable(load.member()) || is_last_resort(load.member()));
@@ -74,7 +74,10 @@ impl Pool {
 
     /// Returns which idle connections may be reused, if the members are stale.
     pub(super) fn stale_reuse_limits(&self) -> Option<ReuseLimits> {
-        self.active_fallback().map(|_| STALE_REUSE)
+        match self.active_fallback()? {
+            (_, Staleness::Outage) => None,
+            (_, Staleness::Recent | Staleness::Expired) => Some(STALE_REUSE),
+        }
     }
 
     /// Returns whether a UDP flow may stay with its member.

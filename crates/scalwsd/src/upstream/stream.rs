@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use config::BalancingSettings;
 
+use super::freshness::Staleness;
 use super::member::{ConnectError, Load};
 use super::member_stream::MemberStream;
 use super::retry::DEFAULT_RETRIES;
@@ -60,11 +61,14 @@ impl Pool {
         }
     }
 
-    /// Selects the member for a UDP flow. Without a handshake to race, stale members are not used at all.
+    /// Selects the member for a UDP flow. Without a handshake to race, stale members are used only while
+    /// the API server is unavailable.
     pub(crate) fn datagram_member(&self) -> Option<Load> {
         match self.active_fallback() {
-            Some((cluster_ip, _)) => Some(cluster_ip.start_request()),
-            None => self.choose(Strategy::LeastConnections, BalancingSettings::default(), &[]),
+            Some((cluster_ip, Staleness::Recent | Staleness::Expired)) => Some(cluster_ip.start_request()),
+            None | Some((_, Staleness::Outage)) => {
+                self.choose(Strategy::LeastConnections, BalancingSettings::default(), &[])
+            }
         }
     }
 

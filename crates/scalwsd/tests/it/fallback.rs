@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use config::{Balancing, ForwardAction, Mirror, UpstreamProtocol};
 use proxy_api::AdminClient;
+use proxy_api::admin::PutFreshness;
 use scalwsd::clock;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -243,12 +244,51 @@ async fn a_confirmation_through_the_admin_api_ends_the_fallback_until_it_expires
     tokio::spawn(fixture.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
     let mut admin = within(AdminClient::connect(&socket)).await.unwrap();
     fixture.expire_members();
-    admin.put_freshness(600_000).await.unwrap();
+    admin.put_freshness(PutFreshness { valid_ms: 600_000, outage_ms: 0 }).await.unwrap();
     assert_eq!(responder(&fixture).await, "503");
     let current = "scalwsd_endpoints_stale_seconds 0.0\n";
     assert!(scrape(&mut admin).await.contains(current));
-    admin.put_freshness(1).await.unwrap();
+    admin.put_freshness(PutFreshness { valid_ms: 1, outage_ms: 0 }).await.unwrap();
     let is_stale = async || !scrape(&mut admin).await.contains(current);
     testkit::until_async(Duration::from_secs(20), "the confirmation expires", is_stale).await;
     assert_eq!(responder(&fixture).await, "service");
+}
+
+/// Reports an API server outage through the admin API, as the agent does.
+async fn lose_api_server(fixture: &Fixture) {
+    let socket = fixture.dir.path().join("admin.sock");
+    tokio::spawn(fixture.worker.admin().serve(scalwsd::admin::bind(&socket).unwrap()));
+    let mut admin = within(AdminClient::connect(&socket)).await.unwrap();
+    until(|| clock::now_ms() > 0).await;
+    admin.put_freshness(PutFreshness { valid_ms: 0, outage_ms: 600_000 }).await.unwrap();
+}
+
+#[tokio::test]
+async fn during_an_api_server_outage_a_session_keeps_its_member_and_its_idle_connection() {
+    let cookie = serde_json::from_str(r#"{"name": "s", "path": "/"}"#).unwrap();
+    let (one, two) = (Backend::start("one").await, Backend::start("two").await);
+    let (fixture, service) =
+        fixture_with(&[&one.address, &two.address], |f| f.options.balancing = Balancing::Cookie(cookie)).await;
+    let mut client = connect(fixture.http).await;
+    let first = send(&mut client, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await;
+    let session = first.header("set-cookie").unwrap().split(';').next().unwrap();
+    let responded_ms = clock::now_ms();
+    lose_api_server(&fixture).await;
+    until(|| clock::now_ms() > responded_ms + 100).await;
+
+    let request = format!("GET / HTTP/1.1\r\nHost: a.example\r\nCookie: {session}\r\n\r\n");
+    for _ in 0..8 {
+        assert_eq!(send(&mut client, &request).await.header("x-backend"), first.header("x-backend"));
+    }
+    assert_eq!((one.connections() + two.connections(), service.connections()), (1, 0));
+}
+
+#[tokio::test]
+async fn during_an_api_server_outage_the_cluster_ip_still_replaces_a_member_that_is_gone() {
+    let deleted = DeletedPod::new().await;
+    for member in [deleted.address.clone(), refusing()] {
+        let (fixture, _service) = fixture_with(&[&member], without_retries_or_timeout).await;
+        lose_api_server(&fixture).await;
+        assert_eq!(responder(&fixture).await, "service");
+    }
 }

@@ -331,6 +331,7 @@ impl<H: SessionHandler> Driver<H> {
         let (role_events, push, mut message) = fleet.change(|fleet| {
             let now = listener.now_ms();
             let role_events = state.sync_role(listener.handler.still_leads(), now, fleet);
+            state.session.set_api_server_unavailable(listener.handler.is_api_server_unavailable());
             let message = state.session.poll(now, fleet);
             // The lock orders this before the next change, which reads it.
             subscription.set_interest(state.session.interest());

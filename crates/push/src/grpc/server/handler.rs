@@ -57,6 +57,11 @@ pub trait SessionHandler: Send + Sync + 'static {
         true
     }
 
+    /// Returns whether the controller's requests fail because the API server is unreachable or too slow.
+    fn is_api_server_unavailable(&self) -> bool {
+        false
+    }
+
     /// Returns the heartbeat interval for a new stream, which is clamped to [`limits::HEARTBEAT_RANGE_MS`].
     fn heartbeat_ms(&self) -> u64 {
         limits::HEARTBEAT_MS
