@@ -1,6 +1,7 @@
 //! Authorizes agent sessions and forwards their events to the report and the timeline.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -215,6 +216,10 @@ impl SessionHandler for Sessions {
         self.lead.term.holds()
     }
 
+    fn is_api_server_unavailable(&self) -> bool {
+        self.lead.api_server_unavailable.load(Ordering::Relaxed)
+    }
+
     fn event(&self, agent: &AgentIdentity, context: &SessionContext, session: u64, event: Event) {
         let SessionContext { fleet, agent: name, timeline, member_acks } = context;
         if let Some(timeline) = timeline {
@@ -354,6 +359,7 @@ mod tests {
             term: Arc::new(Term::endless()),
             epochs: Epochs::Lease(watch::Sender::new(0)),
             heartbeat_ms: Some(1_500),
+            api_server_unavailable: Arc::default(),
         };
         let sessions = Sessions::new(publisher.clone(), lead, None, SentBytes::new(registry));
 
@@ -374,6 +380,7 @@ mod tests {
                 term: Arc::new(Term::endless()),
                 epochs: Epochs::Lease(highest),
                 heartbeat_ms: None,
+                api_server_unavailable: Arc::default(),
             };
             let sessions = Sessions::new(Publisher::new([], 1, registry), lead, None, SentBytes::new(registry));
             let agent = AgentIdentity::new(pki::FleetId::new("edge", fleet), "proxy", "uid").unwrap();
@@ -390,8 +397,7 @@ mod tests {
     fn a_heartbeat_reply_records_a_deferred_member_ack() {
         let (fleet, registry) = (FleetName::new("edge", "public"), &mut Registry::default());
         let (publisher, sent) = (Publisher::new([fleet.clone()], 1, registry), SentBytes::new(registry));
-        let (role, epochs) = (watch::Sender::new(Role::Leading), Epochs::Lease(watch::Sender::new(0)));
-        let lead = Leadership { role, term: Arc::new(Term::endless()), epochs, heartbeat_ms: None };
+        let lead = Leadership::without_election(Epochs::Lease(watch::Sender::new(0)));
         let sessions = Sessions::new(publisher.clone(), lead, None, sent);
         let agent = AgentIdentity::new(pki::FleetId::new("edge", "public"), "proxy", "uid").unwrap();
         let context = sessions.admit(&agent).unwrap().context;

@@ -73,7 +73,7 @@ rules:
 - apiGroups: [coordination.k8s.io] # leader election
   resources: [leases]
   resourceNames: [scalws-controller]
-  verbs: [get, update]
+  verbs: [get, watch, update]
 - apiGroups: [coordination.k8s.io] # RBAC cannot restrict create by resourceNames
   resources: [leases]
   verbs: [create]

@@ -151,7 +151,7 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [{{ include "scalws.name" . }}-controller]
-  verbs: [get, update]
+  verbs: [get, watch, update]
 # Recreates a deleted Lease. RBAC cannot restrict create by resourceNames.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

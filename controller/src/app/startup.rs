@@ -3,6 +3,7 @@
 use std::mem::ManuallyDrop;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -119,11 +120,7 @@ async fn serve(args: &Args, push_runtime: &Handle) -> anyhow::Result<()> {
             let (lead, shutdown) = campaign(args, settings, &service, stop).await?;
             (lead, Either::Left(shutdown))
         }
-        None => {
-            let role = watch::Sender::new(Role::Leading);
-            let term = Arc::new(Term::endless());
-            (Leadership { role, term, epochs: Epochs::Counter(counter), heartbeat_ms: None }, Either::Right(stop))
-        }
+        None => (Leadership::without_election(Epochs::Counter(counter)), Either::Right(stop)),
     };
     let Publisher { fleets, report, .. } = &service.publisher;
     let enrollments = service.metrics.enrollments.clone();
@@ -271,11 +268,15 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     );
     let readiness = step_down_unless_publishing(state.subscribe(), service.publisher.status(), Arc::clone(&step_down));
     service.tasks.spawn("readiness monitor", readiness);
+    let following = leadership::report_following(role.subscribe(), Arc::clone(&service.metrics.watches));
+    service.tasks.spawn("watch timing", following);
     let term = Arc::new(Term::none());
+    let api_server_unavailable = Arc::new(AtomicBool::new(false));
     let runtimes = vec![Handle::current(), service.push_runtime.clone()];
     let signals = Signals { reported: reports, step_down, release: release.clone(), runtimes };
     let tasks = service.tasks.clone();
-    let election_ended = spawn_election(args, settings, Arc::clone(&term), state, signals, &tasks).await?;
+    let unavailable = Arc::clone(&api_server_unavailable);
+    let election_ended = spawn_election(args, settings, Arc::clone(&term), unavailable, state, signals, &tasks).await?;
     let report = Arc::clone(&service.publisher.report);
     let own_role = role.clone();
     let shutdown = async move {
@@ -289,7 +290,8 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
         hand_over(&release, &election_ended, &own_role, &report).await;
         why
     };
-    Ok((Leadership { role, term, epochs: Epochs::Lease(reported), heartbeat_ms: Some(heartbeat_ms) }, shutdown))
+    let epochs = Epochs::Lease(reported);
+    Ok((Leadership { role, term, epochs, heartbeat_ms: Some(heartbeat_ms), api_server_unavailable }, shutdown))
 }
 
 /// Runs the election on its own thread, where thousands of agents cannot delay a renewal. The returned token is
@@ -298,6 +300,7 @@ async fn spawn_election(
     args: &Args,
     settings: election::Settings,
     term: Arc<Term>,
+    api_server_unavailable: Arc<AtomicBool>,
     state: watch::Sender<ElectionState>,
     signals: Signals,
     tasks: &Tasks,
@@ -313,7 +316,7 @@ async fn spawn_election(
         // A client's tasks belong to the runtime in which it is created.
         connections.reconnect();
         let timeout = Duration::from_millis(settings.renew_deadline_ms / 2);
-        let lease = Lease::new(connections.client().clone(), &name.namespace, &name.name, timeout);
+        let lease = Lease::new(connections, name, timeout, api_server_unavailable);
         let prober = Prober::new(settings.clone(), port);
         election::run(Elector::new(settings), lease, prober, term, state, signals).await;
     };

@@ -161,7 +161,9 @@ mod tests {
                 while !head.ends_with(b"\r\n\r\n") {
                     head.push(stream.read_u8().await.unwrap());
                 }
-                requested.push(String::from_utf8(head).unwrap().split(' ').nth(1).unwrap().to_owned());
+                let head = String::from_utf8(head).unwrap();
+                assert!(head.contains(concat!("user-agent: scalws-controller/", env!("CARGO_PKG_VERSION"), "\r\n")));
+                requested.push(head.split(' ').nth(1).unwrap().to_owned());
                 let kind = "content-type: application/json\r\nconnection: close";
                 let response = format!("HTTP/1.1 {status} X\r\n{kind}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
                 stream.write_all(response.as_bytes()).await.unwrap();

@@ -31,6 +31,7 @@ use contents::Contents;
 
 /// Much shorter than a rotation step.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_FOLLOWER_INTERVAL: Duration = Duration::from_secs(30);
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout per request.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -197,7 +198,7 @@ impl CaSync {
             // Bounds the request rate when ProxyFleets change constantly.
             tokio::time::sleep(MIN_INTERVAL).await;
             tokio::select! {
-                () = tokio::time::sleep(POLL_INTERVAL - MIN_INTERVAL) => {}
+                () = tokio::time::sleep(poll_interval(leads, self.settings.lifetimes) - MIN_INTERVAL) => {}
                 // A new leader syncs immediately, and the pods of a new fleet are waiting for the bundle.
                 changed = role.changed() => if changed.is_err() { std::future::pending().await },
                 Ok(()) = declared.changed() => {}
@@ -256,6 +257,15 @@ impl CaSync {
         }
         Ok(())
     }
+}
+
+/// Returns the interval between reads of the Secret. A follower only has to read it twice in the time for which it
+/// [may sign](may_sign).
+pub fn poll_interval(leads: bool, lifetimes: Lifetimes) -> Duration {
+    if leads {
+        return POLL_INTERVAL;
+    }
+    (lifetimes.certificate / 8).clamp(POLL_INTERVAL, MAX_FOLLOWER_INTERVAL)
 }
 
 async fn bundle_exists(client: &Client, settings: &Settings) -> bool {

@@ -4,6 +4,7 @@
 //! API server, so that it never rolls back what the previous leader pushed.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use push::server_session::Role;
@@ -14,6 +15,7 @@ use crate::leader::election::{ElectionState, Term};
 use crate::leader::epoch::Epochs;
 use crate::pipeline::{ClaimStore, Publisher, WorkerHandle};
 use crate::report::SharedReport;
+use crate::source::cluster::WatchStates;
 
 /// The retry delay for an agent that is redirected to a known leader.
 const RETRY_MS: u32 = 50;
@@ -73,6 +75,31 @@ pub struct Leadership {
     pub epochs: Epochs,
     /// The heartbeat interval, or `None` for the protocol default.
     pub heartbeat_ms: Option<u64>,
+    /// Whether requests for the Lease fail because the API server is unreachable or too slow.
+    pub api_server_unavailable: Arc<AtomicBool>,
+}
+
+impl Leadership {
+    /// Returns the state of a controller that leads without an election.
+    pub fn without_election(epochs: Epochs) -> Leadership {
+        Leadership {
+            role: watch::Sender::new(Role::Leading),
+            term: Arc::new(Term::endless()),
+            epochs,
+            heartbeat_ms: None,
+            api_server_unavailable: Arc::default(),
+        }
+    }
+}
+
+/// Tells the watches whether this replica redirects its agents to a leader. Returns when the role is dropped.
+pub(crate) async fn report_following(mut role: watch::Receiver<Role>, watches: Arc<WatchStates>) {
+    loop {
+        watches.set_following(matches!(*role.borrow_and_update(), Role::NotLeader { .. }));
+        if role.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Updates the role and epoch until the election exits.

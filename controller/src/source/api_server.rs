@@ -4,11 +4,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use http::{HeaderValue, header};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 
 /// How long a TCP and TLS handshake with the API server may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Names the controller in audit logs. The API server also takes the default field manager from it.
+const USER_AGENT: &str = concat!("scalws-controller/", env!("CARGO_PKG_VERSION"));
 
 /// The flags that select the API server and credentials.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -82,7 +85,8 @@ impl Connections {
     ///
     /// # Errors
     /// Fails if `config` is invalid.
-    pub fn new(config: Config) -> kube::Result<Connections> {
+    pub fn new(mut config: Config) -> kube::Result<Connections> {
+        config.headers.push((header::USER_AGENT, HeaderValue::from_static(USER_AGENT)));
         let client = Client::try_from(config.clone())?;
         Ok(Connections { config, client })
     }

@@ -129,6 +129,11 @@ struct Simulation {
     restored: bool,
     cut_until: u64,
     slow: (u64, u64),
+    /// The delay of watch events, or `None` without a watch.
+    watch_delay: Option<u64>,
+    /// The Lease in the last watch event.
+    watched: Option<Observed>,
+    requests: u64,
     /// The leader of each epoch.
     led: BTreeMap<u64, String>,
 }
@@ -149,6 +154,9 @@ impl Simulation {
             restored: false,
             cut_until: 0,
             slow: (0, 0),
+            watch_delay: None,
+            watched: None,
+            requests: 0,
             led: BTreeMap::new(),
         }
     }
@@ -253,11 +261,25 @@ impl Simulation {
                 return;
             }
         };
+        self.requests += 1;
         self.candidates[index].responses.push((self.now + delay, response));
+    }
+
+    fn send_watch_events(&mut self) {
+        let Some(delay) = self.watch_delay else { return };
+        if self.watched == self.server.lease || self.now < self.cut_until {
+            return;
+        }
+
+        self.watched = self.server.lease.clone();
+        for candidate in &mut self.candidates {
+            candidate.responses.push((self.now + delay, Input::Watched(self.watched.clone())));
+        }
     }
 
     /// Advances all candidates by `by` milliseconds.
     fn turn(&mut self, by: u64) {
+        self.send_watch_events();
         self.now += by;
         for index in 0..self.candidates.len() {
             if self.now < self.candidates[index].paused_until || self.candidates[index].released {
@@ -331,8 +353,10 @@ proptest! {
         // fencing.
         clocks in prop::collection::vec((100u64..150, -3_600_000_000i64..3_600_000_000), 1..=3),
         faults in faults(),
+        watch_delay in prop::option::of(prop_oneof![0u64..50, 0u64..20_000]),
     ) {
         let mut simulation = Simulation::new(&clocks);
+        simulation.watch_delay = watch_delay;
         for (wait, fault) in &faults {
             let end = simulation.now + wait;
             while simulation.now < end {
@@ -488,6 +512,79 @@ fn a_silent_leader_is_replaced_when_it_has_not_renewed_for_the_silence_timeout()
         suspect(&mut simulation, followers, Some(Evidence::Silent));
         run(&mut simulation, 700);
         assert_eq!(simulation.led.len(), 2, "offset {offset}");
+    }
+}
+
+/// Returns the reads and writes of three idle candidates with a watch.
+pub(crate) fn lease_requests(minutes: u64) -> u64 {
+    let (mut simulation, ..) = three_in_agreement();
+    simulation.watch_delay = Some(3);
+    run(&mut simulation, 2 * RETRY);
+    simulation.requests = 0;
+    run(&mut simulation, minutes * 60_000);
+    assert_eq!(simulation.led.len(), 1);
+    simulation.requests
+}
+
+#[test]
+fn followers_with_a_watch_send_no_request_while_the_leader_renews() {
+    assert_eq!(lease_requests(1), 60_000 / RETRY);
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Loss {
+    Exits,
+    Freezes,
+    LosesApiServer,
+    StepsDown,
+}
+
+/// Returns the longest time until another candidate leads, for a loss at each point between two renewals.
+fn slowest_takeover_ms(loss: Loss, watch_delay: Option<u64>) -> u64 {
+    let takeover_ms = |offset| {
+        let (mut simulation, old, followers) = three_in_agreement();
+        simulation.watch_delay = watch_delay;
+        run(&mut simulation, 2 * RETRY + offset);
+        let began = simulation.now;
+        match loss {
+            Loss::StepsDown => simulation.step(old, Input::StepDown),
+            _ => simulation.candidates[old].paused_until = u64::MAX,
+        }
+        match loss {
+            Loss::Exits => suspect(&mut simulation, followers, Some(Evidence::Exited)),
+            Loss::Freezes => {
+                run(&mut simulation, SILENCE);
+                suspect(&mut simulation, followers, Some(Evidence::Silent));
+            }
+            Loss::LosesApiServer | Loss::StepsDown => {}
+        }
+        while followers.iter().all(|follower| simulation.candidates[*follower].epoch().is_none()) {
+            assert!(simulation.now < began + 2 * LEASE, "{loss:?}: no other candidate leads");
+            simulation.turn(20);
+        }
+        simulation.now - began
+    };
+    (0..RETRY).step_by(100).map(takeover_ms).max().unwrap()
+}
+
+#[test]
+fn no_takeover_is_slower_with_a_watch_than_with_polling() {
+    for loss in [Loss::Exits, Loss::Freezes, Loss::LosesApiServer, Loss::StepsDown] {
+        let (watching, polling) = (slowest_takeover_ms(loss, Some(3)), slowest_takeover_ms(loss, None));
+        assert!(watching <= polling, "{loss:?}: {watching} ms with a watch, {polling} ms without");
+    }
+}
+
+#[test]
+fn followers_poll_again_when_their_watch_goes_silent() {
+    let (mut simulation, leader, followers) = three_in_agreement();
+    simulation.watch_delay = Some(3);
+    run(&mut simulation, 2 * RETRY);
+    simulation.watch_delay = None;
+    let following = ElectionState::Following { leader: Some(format!("c{leader}.example")) };
+    for _ in 0..2 * LEASE / 20 {
+        simulation.turn(20);
+        assert!(followers.iter().all(|follower| *simulation.candidates[*follower].elector.state() == following));
     }
 }
 

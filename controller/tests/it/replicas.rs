@@ -274,6 +274,29 @@ async fn an_api_server_that_responds_two_seconds_late_changes_no_leader_and_inte
     assert!(!leader.stderr().contains("failed to renew the Lease in time"), "{}", leader.stderr());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn agents_are_told_of_an_outage_while_the_api_server_fails_or_hangs_but_not_while_it_forbids_access() {
+    let fixture = Fixture::start().await;
+    let only = fixture.replica("only");
+    until("it leads", &[&only], || only.leads()).await;
+    let ca = ca_dir::read(&fixture.directory.path().join("ca")).unwrap();
+    let agent = AgentIdentity::new(FleetId::new("scalws", "default"), "proxy", "proxy").unwrap();
+    let token = JoinKey::of(&ca).issue(&Claims { agent, not_after: u64::MAX }).unwrap();
+    let credentials = client::enroll(&only.started_with("enroll"), ca.bundle(), token).await.unwrap();
+    let agent = FakeAgent::connect(&only.started_with("push"), &credentials, Arc::default()).await;
+
+    let unavailable = Some(Effect::Reject(503, None));
+    let forbidden = Some(Effect::Reject(403, None));
+    for (effect, expected) in [(unavailable, true), (forbidden, false), (Some(Effect::Hang), true), (None, false)] {
+        fixture.api.with(|server| {
+            server.faults.clear();
+            effect.map(|effect| server.faults.add(Fault::of_all(effect)))
+        });
+        let has_outage = || agent.volume.lock().unwrap().has_outage;
+        until(&format!("{effect:?} is reported"), &[&only], || async { has_outage() == expected }).await;
+    }
+}
+
 /// Returns the status and body from the metrics listener.
 async fn probe(fixture: &Fixture, address: &str, method: &str, path: &str) -> (u16, String) {
     let request =

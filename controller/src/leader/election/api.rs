@@ -1,17 +1,22 @@
-//! Reads and writes the Lease (`coordination.k8s.io/v1`), preserving the fields that others have set.
+//! Reads, watches and writes the Lease (`coordination.k8s.io/v1`), preserving the fields that others have set.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::TryStreamExt as _;
 use k8s_openapi::api::coordination::v1::{self, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ApiResource, NotUsed, Object, PostParams};
-use kube::{Api, Client, ResourceExt as _};
+use kube::api::{ApiResource, NotUsed, Object, PostParams, WatchEvent, WatchParams};
+use kube::{Api, ResourceExt as _};
 use serde::{Deserialize, Serialize};
-use tokio::time::{error::Elapsed, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, error::Elapsed, sleep_until, timeout};
 
 use super::lease::{Observed, Record};
 use super::types::{Failed, WriteFailed};
+use crate::source::api_server::{Connections, Named};
 
 /// The annotation with the epoch.
 const EPOCH: &str = "scalws.io/epoch";
@@ -36,13 +41,17 @@ fn resource() -> ApiResource {
 /// A client for one Lease.
 #[derive(Clone)]
 pub struct Lease {
-    api: Api<LeaseObject>,
+    connections: Connections,
+    /// When the last request ended.
+    idle_since: Instant,
     namespace: String,
     name: String,
     timeout: Duration,
     /// The last version seen, which is the base for the next update.
     last: Option<LeaseObject>,
     failing: bool,
+    /// Set from a request that finds the API server unavailable until the Lease changes or a request is refused.
+    api_server_unavailable: Arc<AtomicBool>,
     /// The invalid annotation value that was last logged.
     invalid_epoch: Option<String>,
 }
@@ -54,17 +63,76 @@ impl std::fmt::Debug for Lease {
 }
 
 impl Lease {
-    /// Creates a client with a `timeout` per request.
-    pub fn new(client: Client, namespace: &str, name: &str, timeout: Duration) -> Lease {
-        let api = Api::namespaced_with(client, namespace, &resource());
-        let namespace = namespace.to_owned();
-        let name = name.to_owned();
-        Lease { api, namespace, name, timeout, last: None, failing: false, invalid_epoch: None }
+    /// Creates a client with a `timeout` per request. It keeps `api_server_unavailable` up to date.
+    pub fn new(
+        connections: Connections,
+        Named { namespace, name }: Named,
+        timeout: Duration,
+        api_server_unavailable: Arc<AtomicBool>,
+    ) -> Lease {
+        Lease {
+            connections,
+            idle_since: Instant::now(),
+            namespace,
+            name,
+            timeout,
+            last: None,
+            failing: false,
+            api_server_unavailable,
+            invalid_epoch: None,
+        }
+    }
+
+    fn api(&mut self) -> Api<LeaseObject> {
+        // A follower's connection may have died while it was idle, and a timeout would delay the takeover.
+        if self.idle_since.elapsed() > self.timeout {
+            self.connections.reconnect();
+        }
+        Api::namespaced_with(self.connections.client().clone(), &self.namespace, &resource())
+    }
+
+    /// Sends each version of the Lease to `versions`, and `None` for a deletion or the end of a watch. Never returns.
+    pub(super) async fn watch(mut self, versions: watch::Sender<Option<Observed>>) {
+        // This is the renew deadline, within which a working watch delivers a renewal.
+        let silence = self.timeout * 2;
+        loop {
+            let began = Instant::now();
+            // The watch must not leave an idle connection in the pool of the renewals.
+            self.connections.reconnect();
+            if let Err(error) = self.watch_once(&versions, silence).await {
+                tracing::debug!(lease = ?self, %error, "failed to watch the Lease; polling it");
+            }
+
+            versions.send_replace(None);
+            sleep_until(began + silence).await;
+        }
+    }
+
+    async fn watch_once(
+        &mut self,
+        versions: &watch::Sender<Option<Observed>>,
+        silence: Duration,
+    ) -> anyhow::Result<()> {
+        // RBAC takes the resource name of a watch from this selector.
+        let params = WatchParams::default().fields(&format!("metadata.name={}", self.name));
+        let api = self.api();
+        let mut events = std::pin::pin!(timeout(silence, api.watch(&params, "0")).await??);
+
+        while let Some(event) = timeout(silence, events.try_next()).await?? {
+            match event {
+                WatchEvent::Added(lease) | WatchEvent::Modified(lease) => _ = versions.send_replace(observed(&lease)),
+                WatchEvent::Deleted(_) => _ = versions.send_replace(None),
+                WatchEvent::Bookmark(_) => {}
+                WatchEvent::Error(status) => return Err(kube::Error::Api(status).into()),
+            }
+        }
+        Ok(())
     }
 
     /// Performs a quorum read.
     pub(super) async fn read(&mut self) -> Result<Option<Observed>, Failed> {
-        let response = timeout(self.timeout, self.api.get(&self.name)).await;
+        let api = self.api();
+        let response = timeout(self.timeout, api.get(&self.name)).await;
         let found = match self.check(response) {
             Ok(value) => Some(value),
             Err(Some(404)) => None,
@@ -87,9 +155,10 @@ impl Lease {
         };
         fill(&mut lease, &record, over.as_ref());
         let params = PostParams::default();
+        let api = self.api();
         let response = match over {
-            Some(_) => timeout(self.timeout, self.api.replace(&self.name, &params, &lease)).await,
-            None => timeout(self.timeout, self.api.create(&params, &lease)).await,
+            Some(_) => timeout(self.timeout, api.replace(&self.name, &params, &lease)).await,
+            None => timeout(self.timeout, api.create(&params, &lease)).await,
         };
         match self.check(response) {
             Ok(value) => {
@@ -118,8 +187,24 @@ impl Lease {
         self.invalid_epoch = text;
     }
 
+    /// Records whether the API server is unavailable. A refusal such as 403 shows that it serves other clients.
+    fn track_availability(&self, response: &Result<kube::Result<LeaseObject>, Elapsed>) {
+        let last_version = self.last.as_ref().and_then(|last| last.resource_version());
+        let is_unavailable = match response {
+            // Reads can succeed while every write fails.
+            Ok(Ok(lease)) if lease.resource_version() == last_version => return,
+            Ok(Ok(_)) => false,
+            Ok(Err(kube::Error::Api(status))) => status.code == 429 || status.code >= 500,
+            Ok(Err(_)) | Err(_) => true,
+        };
+        self.api_server_unavailable.store(is_unavailable, Ordering::Relaxed);
+    }
+
     /// Logs the start and end of an outage. The error is the status code for 404 and 409, otherwise `None`.
     fn check(&mut self, response: Result<kube::Result<LeaseObject>, Elapsed>) -> Result<LeaseObject, Option<u16>> {
+        self.idle_since = Instant::now();
+        self.track_availability(&response);
+
         let why = match response {
             Ok(Ok(value)) => {
                 if std::mem::take(&mut self.failing) {
@@ -202,6 +287,33 @@ mod tests {
         assert_eq!(lease["spec"]["preferredHolder"], "z");
         assert_eq!(lease["spec"]["future"], 1);
         assert_eq!(lease["spec"]["renewTime"], "2023-11-14T22:15:00.200300Z");
+    }
+
+    #[tokio::test]
+    async fn the_api_server_is_unavailable_from_a_failure_until_the_lease_changes_or_a_request_is_refused() {
+        let connections = Connections::new(kube::Config::new("http://127.0.0.1:1".parse().unwrap())).unwrap();
+        let unavailable = Arc::new(AtomicBool::new(false));
+        let mut lease = Lease::new(connections, "a/b".parse().unwrap(), Duration::ZERO, Arc::clone(&unavailable));
+        let version = |version: &str| from_value(json!({ "metadata": { "resourceVersion": version } })).unwrap();
+        let status = |code: u16| Ok(Err(kube::Error::Api(from_value(json!({ "code": code })).unwrap())));
+        let timed_out = timeout(Duration::ZERO, std::future::pending()).await;
+        lease.last = Some(version("1"));
+
+        let responses = [
+            (timed_out, true),
+            (Ok(Ok(version("1"))), true),
+            (Ok(Ok(version("2"))), false),
+            (Ok(Ok(version("1"))), false),
+            (status(503), true),
+            (status(403), false),
+            (status(429), true),
+            (status(401), false),
+            (Ok(Err(kube::Error::Service("connection refused".into()))), true),
+        ];
+        for (response, expected) in responses {
+            lease.track_availability(&response);
+            assert_eq!(unavailable.load(Ordering::Relaxed), expected, "after {response:?}");
+        }
     }
 
     #[test]

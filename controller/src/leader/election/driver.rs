@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::api::Lease;
 use super::elector::Elector;
@@ -50,6 +51,8 @@ pub async fn run(
             .unwrap_or_default(),
     };
     let mut liveness: Vec<_> = runtimes.into_iter().map(LivenessCheck::new).collect();
+    let (sender, mut versions) = watch::channel(None);
+    let _watch = AbortOnDropHandle::new(tokio::spawn(lease.clone().watch(sender)));
     let mut idle: Option<Lease> = Some(lease);
     let mut in_flight: Option<Pending> = None;
     let mut releasing = false;
@@ -107,6 +110,7 @@ pub async fn run(
                 input
             }
             evidence = prober.changed() => Input::Evidence(evidence),
+            Ok(()) = versions.changed() => Input::Watched(versions.borrow_and_update().clone()),
             () = step_down.notified() => Input::StepDown,
             Ok(()) = reported.changed() => Input::EpochReported(*reported.borrow_and_update()),
         };

@@ -1,23 +1,25 @@
 //! Implements leader election as a state machine without I/O or a clock.
 //!
 //! Safety rests on the API server's compare-and-swap and on agents rejecting old epochs. As in client-go, timestamps in
-//! the Lease are never compared with a clock: it expires only after continuous polling has seen it unchanged for its
+//! the Lease are never compared with a clock: it expires only after a follower has seen it unchanged for its
 //! whole duration. The same wait applies to a deleted or restored Lease, whose leader may still act in an unknown
 //! epoch. A leader stops when its last successful renewal, counted from when it was sent, is older than the renew
 //! deadline.
+//!
+//! A follower does not poll while its watch delivers each renewal on time. It acquires the Lease only after a read.
 //!
 //! [`Evidence`] that the holder has failed shortens the wait. If the holder is alive after all, two replicas lead in
 //! different epochs until it next accesses the Lease (ADR 0006).
 
 use push::limits;
 
-use super::lease::{Observed, Record};
+use super::lease::{Observed, Record, is_renewal, is_unrenewed};
 use super::settings::Settings;
 use super::types::{Effect, ElectionState, Evidence, Failed, Input, Moment, WriteFailed};
 
 /// Caps the duration that another holder claims, as a multiple of the configured one.
 const MAX_LEASE_FACTOR: u64 = 10;
-/// Bounds how long a follower takes to notice a release.
+/// Bounds how long a follower without a watch takes to notice a release.
 const MAX_POLL_MS: u64 = 500;
 /// The minimum polls per lease duration. A renewal that is seen late delays the takeover.
 const MIN_POLLS: u64 = 12;
@@ -136,6 +138,7 @@ impl Elector {
             Input::Tick => {}
             Input::Read(response) => self.read(now, response, &mut effects),
             Input::Written(response) => self.written(now, response, &mut effects),
+            Input::Watched(lease) => self.watched(now, lease),
             Input::EpochReported(epoch) => {
                 self.reported = self.reported.max(epoch);
                 if self.behind_agents() {
@@ -208,6 +211,26 @@ impl Elector {
             Err(Failed) if self.releasing => effects.push(Effect::Released),
             Err(Failed) => self.next_ms = now.ms.saturating_add(self.poll_ms()),
         }
+    }
+
+    /// Postpones the next read after a renewal by the known leader. Any other change makes the read due.
+    fn watched(&mut self, now: Moment, lease: Option<Observed>) {
+        // The response to a request sets the time of the next one. A replica that has stepped down must keep waiting.
+        let is_holder = self.record().is_some_and(|record| record.holder == self.settings.identity);
+        if self.request.is_some() || is_holder {
+            return;
+        }
+
+        let poll_ms = self.poll_ms();
+        let knows_leader = matches!(self.state, ElectionState::Following { leader: Some(_) });
+        let Some(last_read) = self.last_read.as_mut().filter(|last_read| last_read.lease != lease) else { return };
+        if !knows_leader || !is_renewal(last_read.lease.as_ref(), lease.as_ref()) {
+            self.next_ms = self.next_ms.min(now.ms);
+            return;
+        }
+
+        *last_read = LastRead { lease, changed_ms: now.ms, requested_ms: now.ms, evidence: last_read.evidence };
+        self.next_ms = now.ms.saturating_add(self.settings.retry_ms + poll_ms);
     }
 
     fn written(&mut self, now: Moment, response: Result<Observed, WriteFailed>, effects: &mut Vec<Effect>) {
@@ -426,16 +449,4 @@ impl Elector {
         self.request = Some(request);
         effects.push(Effect::Write { record, over: Some((lease.uid.clone(), lease.version.clone())) });
     }
-}
-
-/// Returns whether the Lease was not renewed between two reads. An unrelated annotation is not a renewal. A lower
-/// resourceVersion or a new UID counts as one.
-fn is_unrenewed(before: Option<&Observed>, after: Option<&Observed>) -> bool {
-    let (before, after) = match (before, after) {
-        (None, None) => return true,
-        (Some(before), Some(after)) => (before, after),
-        _ => return false,
-    };
-    let number = |lease: &Observed| lease.version.parse::<u64>().ok();
-    before.uid == after.uid && before.record == after.record && number(before) <= number(after)
 }

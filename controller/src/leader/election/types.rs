@@ -42,6 +42,9 @@ pub enum Input {
     Read(Result<Option<Observed>, Failed>),
     /// The result of [`Effect::Write`].
     Written(Result<Observed, WriteFailed>),
+    /// The watch has delivered this version of the Lease, possibly late. `None` means that the Lease was deleted or that
+    /// the watch has ended. The election also works without this input.
+    Watched(Option<Observed>),
     /// An authenticated agent has seen this epoch, or a later generation in it.
     EpochReported(u64),
     /// The evidence against the last observed holder changed. It is discarded when the holder changes.

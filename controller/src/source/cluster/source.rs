@@ -97,7 +97,13 @@ impl WatchSettings {
         scopes
     }
 
-    fn timing_of(&self, kind: &Kind) -> Timing {
+    /// Returns the timing of a kind. A replica that follows a leader serves no agent, and verifies its cache before it
+    /// does, so it saves the requests that keep every part of the cache current within seconds.
+    pub fn timing_of(&self, kind: &Kind, is_following: bool) -> Timing {
+        if is_following {
+            return Timing { absent_retry_ms: u64::from(self.timing.watch_s) * 1_000, ..self.timing };
+        }
+
         if kind.object_kind().is_some_and(Declared::depends_on) {
             Timing { watch_s: self.timing.watch_s.min(Timing::SHORT_WATCH_S), ..self.timing }
         } else {
@@ -166,7 +172,8 @@ impl Cluster {
             let kind = scope.kind.name;
             let key = (kind, scope.namespace.as_deref().unwrap_or_default().to_owned());
             let is_namespaced = scope.kind.namespaced;
-            let timing = settings.timing_of(scope.kind);
+            let timing = settings.timing_of(scope.kind, false);
+            let follower_timing = settings.timing_of(scope.kind, true);
 
             let mut watcher = Watcher::new(connections.clone(), scope, timing);
             watcher.kind.cache.writers = (kind != ObjectKind::EndpointSlice).then(Vec::new);
@@ -186,6 +193,9 @@ impl Cluster {
                 key,
                 watcher,
                 controls,
+                is_following: states.is_following.subscribe(),
+                timing,
+                follower_timing,
                 gate: PolicyGate::applies_to(kind).then(|| gate.clone()),
                 policies,
                 states: Arc::clone(states),

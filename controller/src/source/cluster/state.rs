@@ -1,4 +1,4 @@
-//! Shares the status of every watch with `/readyz` and metrics.
+//! Shares the status of every watch with `/readyz` and metrics, and the role of this replica with the watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -8,6 +8,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::{Sender, WeakSender};
+use tokio::sync::watch;
 use translate::NamespacedName;
 
 use super::kind_watch::KindWatch;
@@ -61,6 +62,7 @@ pub struct WatchStates {
     watches: Mutex<BTreeMap<WatchKey, WatchStatus>>,
     excluded: Mutex<BTreeSet<String>>,
     queue: OnceLock<WeakSender<Update>>,
+    pub(super) is_following: watch::Sender<bool>,
 }
 
 impl WatchStates {
@@ -87,6 +89,11 @@ impl WatchStates {
 
     pub(super) fn set_queue(&self, queue: &Sender<Update>) {
         self.queue.get_or_init(|| queue.downgrade());
+    }
+
+    /// Sets whether another replica is known to lead, which selects the [timing](super::WatchSettings::timing_of).
+    pub fn set_following(&self, is_following: bool) {
+        self.is_following.send_replace(is_following);
     }
 
     /// Returns the number of updates queued for the pipeline.

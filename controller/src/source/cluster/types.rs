@@ -35,8 +35,9 @@ pub struct Timing {
 
 impl Timing {
     /// `watch_s` for the kinds that decide which agents are authorized. A dead connection shows only when a watch fails
-    /// to end on time, and a revoked agent must lose its stream within 10 s (ADR 0007).
-    pub const SHORT_WATCH_S: u32 = 5;
+    /// to end on time, and a revoked agent must lose its stream within 10 s (ADR 0007). It is not jittered, because
+    /// that would only add requests.
+    pub const SHORT_WATCH_S: u32 = 4;
 }
 
 impl Default for Timing {

@@ -12,7 +12,7 @@ use super::crd;
 use super::failure::FailureKind;
 use super::policy_gate::{PolicyGate, PolicyWatch};
 use super::state::{Update, WatchKey, WatchStates};
-use super::types::{Output, State};
+use super::types::{Output, State, Timing};
 use super::watcher::Watcher;
 use crate::source::Seen;
 
@@ -61,6 +61,10 @@ pub(super) struct WatchTask {
     pub(super) key: WatchKey,
     pub(super) watcher: Watcher<Object>,
     pub(super) controls: watch::Receiver<Control>,
+    pub(super) is_following: watch::Receiver<bool>,
+    /// The timing unless this replica follows a leader.
+    pub(super) timing: Timing,
+    pub(super) follower_timing: Timing,
     /// Set if this kind must wait until the policies are known.
     pub(super) gate: Option<PolicyGate>,
     /// Set if this kind is one of those policies.
@@ -122,15 +126,22 @@ impl WatchTask {
         }
     }
 
-    /// Waits until the watch has made progress, or the pipeline or the policy gate asks for something.
+    /// Waits until the watch has made progress, the role changes, or the pipeline or the policy gate asks for something.
     async fn wait(&mut self, control: &mut Control) {
-        let WatchTask { watcher, controls, policies, .. } = self;
+        let WatchTask { watcher, controls, is_following, timing, follower_timing, policies, .. } = self;
         tokio::select! {
             () = std::future::ready(()), if watcher.kind.has_outputs() => {}
             () = watcher.step() => {}
             Ok(()) = controls.changed() => {
                 *control = *controls.borrow_and_update();
                 watcher.kind.verify(watcher.moment(), control.ticket);
+            }
+            Ok(()) = is_following.changed() => {
+                let new = if *is_following.borrow_and_update() { *follower_timing } else { *timing };
+                if watcher.kind.set_timing(watcher.moment(), new) {
+                    // A follower's connections may have died unnoticed.
+                    watcher.connections.reconnect();
+                }
             }
             Some(()) = OptionFuture::from(policies.as_mut().map(PolicyWatch::requested)) => {}
         }

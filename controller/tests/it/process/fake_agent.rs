@@ -25,6 +25,8 @@ pub(crate) struct Volume {
     pub(crate) highest_epoch: u64,
     /// How many transfers were applied.
     pub(crate) transfers: usize,
+    /// Whether the controller reports an API server outage.
+    pub(crate) has_outage: bool,
 }
 
 impl LocalState for Volume {
@@ -121,6 +123,7 @@ async fn run(mut link: client::Link, volume: Arc<Mutex<Volume>>) {
         while let Some(input) = inputs.pop() {
             let now = u64::try_from(begun.elapsed().as_millis()).unwrap();
             let effects = session.step(now, input, &*volume.lock().unwrap());
+            volume.lock().unwrap().has_outage = session.outage_until().is_some();
             for effect in effects {
                 match effect {
                     Effect::Send(message) => {

@@ -16,7 +16,7 @@ use crate::source::version::Version;
 
 use verify::Verification;
 
-/// A watch that lasts this long resets the backoff. The shortest requested timeout is twice as long.
+/// A watch that lasts this long resets the backoff. Every requested timeout is longer.
 const HEALTHY_WATCH_MS: u64 = 1_000;
 /// Caps the failure count once the server responds again, so that an outage does not slow the recovery.
 const FAILURES_AFTER_OUTAGE: u32 = 2;
@@ -222,8 +222,25 @@ impl<T: Watched> KindWatch<T> {
     }
 
     fn watch_timeout_s(&self, moment: Moment) -> u32 {
+        if self.timing.watch_s <= Timing::SHORT_WATCH_S {
+            return self.timing.watch_s;
+        }
+
         let seconds = moment.jittered(u64::from(self.timing.watch_s) * 1000) / 1000;
-        u32::try_from(seconds).unwrap_or(self.timing.watch_s).max(1)
+        u32::try_from(seconds).unwrap_or(self.timing.watch_s)
+    }
+
+    /// Replaces the timing. Returns whether an open watch had too long a timeout, and so has been replaced.
+    pub fn set_timing(&mut self, moment: Moment, timing: Timing) -> bool {
+        self.timing = timing;
+        let Some((_, Request::Watch { seconds, .. })) = self.wanted else { return false };
+        if seconds <= timing.watch_s {
+            return false;
+        }
+
+        let then = if self.is_watching() { Resume::Watch } else { Resume::List };
+        self.resume(moment, then);
+        true
     }
 
     /// Backs off exponentially, but for no less than `at_least_ms`.

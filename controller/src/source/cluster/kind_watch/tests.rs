@@ -429,7 +429,7 @@ fn replayed_events_are_ignored() {
 
 #[test]
 fn a_short_idle_watch_resumes_immediately_and_verification_prunes_tombstones() {
-    let timing = Timing { watch_s: 5, ..Timing::default() };
+    let timing = Timing { watch_s: Timing::SHORT_WATCH_S, ..Timing::default() };
     let mut watch: KindWatch = KindWatch::new(kind("IngressClass"), timing, Moment::default());
     let end = Event::Bookmark { version: Version::Number(10), initial_end: true };
     watch.events(Moment::default(), vec![end, put(11), Event::Deleted(object_version(1, 1, 12))]);
@@ -438,13 +438,29 @@ fn a_short_idle_watch_resumes_immediately_and_verification_prunes_tombstones() {
         watch.ended(Moment { now_ms, jitter });
         assert_eq!((watch.state(), from(&watch)), (State::Watching, Some(12)));
         let Some((_, Request::Watch { seconds, .. })) = watch.request() else { panic!("{watch:?}") };
-        assert!((2..=5).contains(seconds), "{seconds}");
+        assert_eq!(*seconds, 4);
         now_ms += u64::from(*seconds) * 1_000;
     }
     assert!(watch.cache.deleted_at(&key(1)).is_some());
     watch.verify(Moment { now_ms, jitter: 0 }, 1);
     watch.verification_page(Moment { now_ms, jitter: 0 }, Vec::new(), Version::Number(12), None);
     assert!(watch.cache.deleted_at(&key(1)).is_none(), "no bookmark comes that would say so");
+}
+
+#[test]
+fn a_shorter_timeout_replaces_an_open_watch_or_streaming_list_at_once_and_a_longer_one_does_not() {
+    let short = Timing { watch_s: Timing::SHORT_WATCH_S, ..Timing::default() };
+    let listing = KindWatch::new(kind("IngressClass"), Timing::default(), Moment::default());
+    for (mut watch, version) in [(watching(), Some(10)), (listing, None)] {
+        let old = watch.request().unwrap().0;
+        assert!(watch.set_timing(Moment::default(), short));
+        let Some((new, Request::Watch { seconds: 4, .. })) = watch.request() else { panic!("{watch:?}") };
+        assert_ne!(new, old);
+        assert_eq!(from(&watch), version);
+
+        assert!(!watch.set_timing(Moment::default(), Timing::default()));
+        assert_eq!(watch.request().unwrap().0, new);
+    }
 }
 
 #[test]
