@@ -209,12 +209,12 @@ fn agent_frozen(installation: &Installation) -> Result<Outcome> {
 
 /// The kernel accepts connections for a frozen process, so its pod stays ready.
 ///
-/// Least-request balancing avoids it while requests wait there. With one request in flight at a time, only outlier
-/// detection can.
+/// Least-request balancing avoids it while requests wait there. With one request in flight at a time, only the
+/// cancelled requests show that it hangs.
 fn endpoint_hangs(installation: &Installation, max_in_flight: usize) -> Result<Outcome> {
     let backend = installation.pods(Program::Backend)?.pop().context("no backend")?;
     warm_traffic(installation)?.stop()?.ensure_undisturbed()?;
-    // A later round must not find this endpoint ejected already.
+    // A later round must not find this endpoint avoided already.
     let _replace = Undo::new(|| installation.delete(&backend));
     let _frozen = Undo::freeze(backend.process(Program::Backend)?)?;
     let traffic = Traffic::start(Plan { max_in_flight, ..plan("web", [installation.service]) })?;

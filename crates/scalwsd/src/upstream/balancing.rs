@@ -17,6 +17,9 @@ const LOCAL_SKIPS_MAX: usize = 16;
 /// How many members in slow start may pass on one request. This bounds the work if all of them are new.
 const SLOW_START_SKIPS_MAX: usize = 16;
 
+/// How many members are looked at to find one with less load than a member with cancelled requests.
+const COMPARED_MAX: usize = 3;
+
 /// The load balancing strategy for one request.
 #[derive(Clone, Copy, Debug)]
 pub enum Strategy<'a> {
@@ -59,7 +62,7 @@ impl Selection<'_> {
             Strategy::Key(key) => self.by_key(members, key),
             _ => members.groups().enumerate().find_map(|(rank, group)| {
                 let skips = if group.members.len() < members.len() { LOCAL_SKIPS_MAX } else { usize::MAX };
-                self.in_group(group, rank == 0, skips)
+                self.in_group(members, group, rank == 0, skips)
             }),
         };
         chosen.or_else(|| {
@@ -102,6 +105,11 @@ impl Selection<'_> {
         }
     }
 
+    fn avoids(&self, member: &Member, all: &[Arc<Member>]) -> bool {
+        // Cancelled HTTP requests say nothing about streams.
+        !matches!(self.strategy, Strategy::LeastConnections) && is_behind(member, all, self.now_ms)
+    }
+
     fn by_key<'m>(&self, members: &'m MemberList, key: u64) -> Option<&'m Arc<Member>> {
         let keeps_keys = |member: &Member| !member.health().is_confirmed_outlier();
         let owner = members.by_key(key, |member| self.is_reachable(member));
@@ -113,7 +121,13 @@ impl Selection<'_> {
             .or_else(|| members.by_key(key, |member| self.is_untried(member)))
     }
 
-    fn in_group<'m>(&self, group: &'m Group, is_preferred: bool, skips: usize) -> Option<&'m Arc<Member>> {
+    fn in_group<'m>(
+        &self,
+        all: &[Arc<Member>],
+        group: &'m Group,
+        is_preferred: bool,
+        skips: usize,
+    ) -> Option<&'m Arc<Member>> {
         let members = &*group.members;
         let retry_turn;
         let turn = match self.strategy {
@@ -133,7 +147,12 @@ impl Selection<'_> {
                 let index = turn.fetch_add(1, Ordering::Relaxed) % members.len();
                 let member = members.get(index)?;
                 let availability = self.admit(member);
-                if availability == Availability::Ejected { None } else { Some((index, member, availability)) }
+                let is_skipped = match availability {
+                    Availability::Healthy => self.avoids(member, all),
+                    Availability::Probe => false,
+                    Availability::Ejected => true,
+                };
+                if is_skipped { None } else { Some((index, member, availability)) }
             })
         };
 
@@ -157,6 +176,27 @@ impl Selection<'_> {
         // The first of equal loads wins.
         std::iter::once(member).chain(others).min_by_key(|member| member.load())
     }
+}
+
+impl MemberList {
+    /// Returns whether a new session should begin on `member`.
+    pub(crate) fn takes_sessions(&self, member: &Member) -> bool {
+        !member.is_skipped() && !is_behind(member, self, clock::now_ms())
+    }
+}
+
+/// Returns whether `member` has cancelled requests, and with them more in flight than another member that responds.
+///
+/// A member that hangs is thus avoided as if its clients had kept waiting, and one that is only slow gets requests as
+/// soon as the others are as busy.
+fn is_behind(member: &Member, all: &[Arc<Member>], now_ms: u64) -> bool {
+    let cancelled = member.health().cancelled_load(now_ms);
+    if cancelled == 0 {
+        return false;
+    }
+
+    let responds = |other: &&Arc<Member>| !other.is_backing_off(now_ms) && !other.health().is_failing();
+    from_random_start(all).take(COMPARED_MAX).filter(responds).any(|other| other.load() < member.load() + cancelled)
 }
 
 fn from_random_start(members: &[Arc<Member>]) -> impl Iterator<Item = &Arc<Member>> + Clone {
@@ -289,6 +329,42 @@ mod tests {
         assert_eq!(shares(&members, Strategy::LeastLoaded, &[], 31), [1, 15, 15]);
     }
 
+    fn cancel(member: &Member) {
+        member.health().record_cancellation(0, 0, 1_000);
+    }
+
+    #[test]
+    fn a_member_with_cancelled_requests_gets_its_turns_once_the_others_are_as_busy() {
+        for strategy in [Strategy::LeastLoaded, Strategy::RoundRobin(&AtomicUsize::new(0))] {
+            let members = members(2, &[]);
+            cancel(&members[0]);
+            cancel(&members[0]);
+            let _first = members[1].start_request();
+            assert_eq!(shares(&members, strategy, &[], 10), [0, 10]);
+            let _second = members[1].start_request();
+            assert_eq!(shares(&members, strategy, &[], 10), [5, 5]);
+        }
+    }
+
+    #[test]
+    fn cancellations_move_requests_to_another_zone_but_no_keys_or_streams() {
+        let hinted = members(3, &[&[0]]);
+        cancel(&hinted[0]);
+        assert_eq!(shares(&hinted, Strategy::LeastLoaded, &[], 10), [0, 5, 5]);
+        assert_eq!(shares(&hinted, Strategy::LeastConnections, &[], 10), [10, 0, 0]);
+        let key = Strategy::Key(super::super::ring::points_of(address(0)).next().unwrap());
+        assert_eq!(shares(&hinted, key, &[], 10), [10, 0, 0]);
+    }
+
+    #[test]
+    fn cancellations_move_no_requests_to_members_that_fail_too() {
+        let members = members(3, &[]);
+        cancel(&members[0]);
+        cancel(&members[1]);
+        members[2].record_failure();
+        assert_eq!(shares(&members, Strategy::LeastLoaded, &[], 10), [5, 5, 0]);
+    }
+
     #[test]
     fn streams_ignore_ejections() {
         let members = members(2, &[]);
@@ -334,7 +410,9 @@ mod tests {
         let group = Group { members: members.into(), turn: AtomicUsize::new(0) };
         let settings = BalancingSettings { slow_start_seconds: 100, ..BalancingSettings::default() };
         let selection = Selection { strategy, settings, tried: &[], now_ms };
-        (0..10_000).filter(|_| Arc::ptr_eq(selection.in_group(&group, true, usize::MAX).unwrap(), last)).count()
+        (0..10_000)
+            .filter(|_| Arc::ptr_eq(selection.in_group(members, &group, true, usize::MAX).unwrap(), last))
+            .count()
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Decides from the outcomes of its requests when a member is an outlier, and when it gets a probe (ADR 0026).
 //!
-//! Clients choose their URLs and when to cancel, so a failure alone proves nothing. It counts only if the member has
-//! sent no response to anyone since the attempt began, and any response clears the record. Only if a route opts in
-//! do 5xx responses count too. Times are milliseconds.
+//! Clients choose their URLs, so a failure alone proves nothing. It counts only if the member has sent no response to
+//! anyone since the attempt began, and any response clears the record. Only if a route opts in do 5xx responses count
+//! too. A cancellation is no failure, because the member may just be slow: it counts as load. Times are milliseconds.
 
 /// The first ejection is short, because the member may be healthy. The caller adds a random time up to this.
 pub(super) const FIRST_EJECTION_MS: u64 = 1_000;
@@ -12,6 +12,8 @@ const PROBE_INTERVAL_MS: (u64, u64) = (30_000, 120_000);
 const SILENCE_MS: u64 = 1_000;
 /// Replaces [`SILENCE_MS`] for timeouts, whose length the route has chosen.
 const TIMEOUT_SILENCE_MS: u64 = 100;
+/// How long the first cancellation counts as load, and the maximum. Each further one multiplies the time by four.
+const CANCELLED_LOAD_MS: (u64, u64) = (1_000, 60_000);
 /// The consecutive error responses after which a member is failing.
 const ERRORS_MAX: u8 = 3;
 
@@ -22,8 +24,6 @@ pub(super) enum Failure {
     Timeout,
     /// The member closed the connection, reset the stream or violated the protocol.
     Reset,
-    /// The client went away.
-    Cancelled,
     /// The response was one 5xx too many for the route.
     ServerError,
 }
@@ -33,7 +33,6 @@ impl Failure {
         match self {
             Failure::Timeout => "timeout",
             Failure::Reset => "reset",
-            Failure::Cancelled => "cancelled",
             Failure::ServerError => "5xx",
         }
     }
@@ -66,6 +65,10 @@ pub(super) struct Health<G> {
     errors: u8,
     /// The consecutive 5xx responses, to all routes together.
     server_errors: u8,
+    /// The attempts that clients have cancelled since the last response.
+    cancelled: u16,
+    /// Until when `cancelled` counts as load.
+    cancelled_until_ms: u64,
     /// Boxed, because most members have none.
     streak: Option<Box<Streak<G>>>,
 }
@@ -82,14 +85,14 @@ struct Streak<G> {
 struct Ejection<G> {
     next_probe_ms: u64,
     probes: u32,
-    /// A failure other than a cancellation has followed the first probe.
+    /// A failure has followed the first probe.
     is_confirmed: bool,
     _guard: G,
 }
 
 impl<G> Health<G> {
     pub(super) fn new() -> Health<G> {
-        Health { responses: 0, errors: 0, server_errors: 0, streak: None }
+        Health { responses: 0, errors: 0, server_errors: 0, cancelled: 0, cancelled_until_ms: 0, streak: None }
     }
 
     /// Returns a number that changes with each response.
@@ -115,9 +118,14 @@ impl<G> Health<G> {
         self.ejection().is_some_and(|ejection| ejection.is_confirmed)
     }
 
-    /// Returns whether the last requests failed, in which case a low load is no sign of spare capacity.
+    /// Returns whether the last requests failed or were cancelled, so that a low load is no sign of spare capacity.
     pub(super) fn is_failing(&self) -> bool {
-        self.errors >= ERRORS_MAX || self.streak.is_some()
+        self.errors >= ERRORS_MAX || self.cancelled > 0 || self.streak.is_some()
+    }
+
+    /// Returns how many cancelled attempts count as if they were still in flight.
+    pub(super) fn cancelled_load(&self, now_ms: u64) -> usize {
+        if now_ms < self.cancelled_until_ms { self.cancelled.into() } else { 0 }
     }
 
     pub(super) fn has_failed_since(&self, since_ms: u64) -> bool {
@@ -134,6 +142,7 @@ impl<G> Health<G> {
         self.responses = self.responses.wrapping_add(1);
         self.errors = if is_error { self.errors.saturating_add(1) } else { 0 };
         self.server_errors = 0;
+        self.cancelled = 0;
         self.streak.take().is_some_and(|streak| streak.ejection.is_some())
     }
 
@@ -163,10 +172,22 @@ impl<G> Health<G> {
         Some(first)
     }
 
+    /// Records that a client gave up on an attempt. `responses` is [`Health::responses`] when the attempt began.
+    pub(super) fn record_cancellation(&mut self, responses: u32, began_ms: u64, ended_ms: u64) {
+        if responses != self.responses || ended_ms < began_ms + SILENCE_MS {
+            return;
+        }
+
+        // The time is limited, because a member that gets no request cannot show that it responds.
+        let (initial, max) = CANCELLED_LOAD_MS;
+        self.cancelled_until_ms = ended_ms + max.min(initial * 4_u64.pow(self.cancelled.min(8).into()));
+        self.cancelled = self.cancelled.saturating_add(1);
+    }
+
     /// Records a failure. If the member should be compared with the others, returns when its failures began.
     pub(super) fn record_failure(&mut self, attempt: FailedAttempt) -> Option<u64> {
         let FailedAttempt { failure, responses, began_ms, ended_ms } = attempt;
-        if responses != self.responses || failure == Failure::Cancelled && ended_ms < began_ms + SILENCE_MS {
+        if responses != self.responses {
             return None;
         }
         let Some(streak) = &mut self.streak else {
@@ -175,14 +196,14 @@ impl<G> Health<G> {
         };
         streak.last_failure_ms = ended_ms;
         if let Some(ejection) = &mut streak.ejection {
-            ejection.is_confirmed |= ejection.probes > 0 && failure != Failure::Cancelled;
+            ejection.is_confirmed |= ejection.probes > 0;
             return None;
         }
         let first = streak.first;
         let is_outlier = match failure {
             Failure::Timeout => ended_ms >= first.began_ms + TIMEOUT_SILENCE_MS,
             // Requests that end together, such as those of one client, are one failure.
-            Failure::Reset | Failure::Cancelled | Failure::ServerError => {
+            Failure::Reset | Failure::ServerError => {
                 began_ms >= first.ended_ms && ended_ms >= first.began_ms + SILENCE_MS
             }
         };
@@ -219,7 +240,7 @@ impl<G> Health<G> {
 
 #[cfg(test)]
 mod tests {
-    use super::Failure::{Cancelled, Reset, Timeout};
+    use super::Failure::{Reset, Timeout};
     use super::*;
 
     fn fail(health: &mut Health<()>, failure: Failure, began_ms: u64, ended_ms: u64) -> bool {
@@ -236,10 +257,8 @@ mod tests {
     #[test]
     fn an_outlier_fails_twice_and_for_long_enough() {
         for (failure, first, second, is_outlier) in [
-            (Cancelled, (0, 3_000), (3_000, 6_000), true),
-            (Cancelled, (0, 3_000), (10, 3_010), false),
-            (Cancelled, (0, 999), (1_000, 4_000), false),
-            (Cancelled, (0, 3_000), (3_000, 3_999), false),
+            (Reset, (0, 3_000), (3_000, 6_000), true),
+            (Reset, (0, 3_000), (10, 3_010), false),
             (Timeout, (0, 60_000), (10, 60_010), true),
             (Timeout, (0, 50), (50, 100), true),
             (Timeout, (0, 1), (1, 2), false),
@@ -254,7 +273,7 @@ mod tests {
 
     #[test]
     fn a_member_that_responds_to_anyone_is_no_outlier() {
-        for failure in [Cancelled, Reset, Timeout] {
+        for failure in [Reset, Timeout] {
             let (mut between, mut during) = (Health::new(), Health::<()>::new());
             for began_ms in (0..50_000).step_by(5_000) {
                 let ended_ms = began_ms + 5_000;
@@ -281,14 +300,41 @@ mod tests {
 
     #[test]
     fn only_a_timeout_or_reset_after_a_probe_confirms_an_ejection() {
-        for (failure, confirms) in [(Cancelled, false), (Reset, true), (Timeout, true)] {
+        for failure in [Reset, Timeout] {
             let mut health = ejected();
             fail(&mut health, failure, 0, 1_000);
-            assert!(!health.is_confirmed_outlier());
             health.admit(1_000);
+            health.record_cancellation(0, 1_000, 4_000);
+            assert!(!health.is_confirmed_outlier());
             fail(&mut health, failure, 1_000, 4_000);
-            assert_eq!(health.is_confirmed_outlier(), confirms, "{failure:?}");
+            assert!(health.is_confirmed_outlier(), "{failure:?}");
         }
+    }
+
+    #[test]
+    fn cancellations_eject_nothing_and_count_as_load_for_longer_each_time() {
+        let mut health = Health::<()>::new();
+        let mut now_ms = 0;
+        for (count, load_ms) in (1..).zip([1_000, 4_000, 16_000].into_iter().chain([60_000; 40])) {
+            health.record_cancellation(0, now_ms, now_ms + 1_000);
+            now_ms += 1_000 + load_ms;
+            assert_eq!([now_ms - 1, now_ms].map(|now_ms| health.cancelled_load(now_ms)), [count, 0]);
+        }
+        assert!(!health.eject(0, || ()));
+    }
+
+    #[test]
+    fn a_cancellation_counts_only_after_a_second_without_any_response_and_until_the_next() {
+        let mut health = Health::<()>::new();
+        health.record_cancellation(0, 0, 999);
+        assert_eq!(health.cancelled_load(1_000), 0);
+
+        health.record_cancellation(0, 0, 1_000);
+        assert_eq!(health.cancelled_load(1_000), 1);
+
+        health.record_server_error();
+        health.record_cancellation(0, 0, 1_000);
+        assert_eq!(health.cancelled_load(1_000), 0);
     }
 
     #[test]

@@ -30,11 +30,10 @@ pub struct OutlierMetrics {
 impl OutlierMetrics {
     pub(crate) fn register(registry: &mut Registry) -> Arc<OutlierMetrics> {
         let metrics = OutlierMetrics::default();
-        for failure in [Failure::Timeout, Failure::Reset, Failure::Cancelled, Failure::ServerError] {
+        for failure in [Failure::Timeout, Failure::Reset, Failure::ServerError] {
             metrics.ejections_for(failure);
         }
-        let help = "Endpoints ejected, by the reason of the last failure: `timeout`, `reset`, `cancelled` (by the \
-                    client) or `5xx`";
+        let help = "Endpoints ejected, by the reason of the last failure: `timeout`, `reset` or `5xx`";
         registry.register("upstream_ejections", help, metrics.ejections.clone());
         registry.register("upstream_members_ejected", "Endpoints that are ejected", metrics.ejected.clone());
         Arc::new(metrics)
@@ -53,7 +52,14 @@ pub(super) struct PendingAttempt<'a> {
     responses: u32,
     began_ms: u64,
     /// What to record when this is dropped.
-    failure: Option<Failure>,
+    outcome: Option<Outcome>,
+}
+
+/// How an attempt ended without a response.
+#[derive(Clone, Copy)]
+enum Outcome {
+    Cancelled,
+    Failed(Failure),
 }
 
 impl<'a> PendingAttempt<'a> {
@@ -61,7 +67,7 @@ impl<'a> PendingAttempt<'a> {
         let responses = member.health().responses();
         let began_ms = clock::now_ms();
         let member = Arc::clone(member);
-        PendingAttempt { pool, member, progress, responses, began_ms, failure: Some(Failure::Cancelled) }
+        PendingAttempt { pool, member, progress, responses, began_ms, outcome: Some(Outcome::Cancelled) }
     }
 
     /// Continues on the member that accepted the connection, which may be the cluster IP instead of the selected one.
@@ -69,14 +75,14 @@ impl<'a> PendingAttempt<'a> {
         if Arc::ptr_eq(&self.member, member) {
             return self;
         }
-        self.failure = None;
+        self.outcome = None;
         PendingAttempt::begin(self.pool, member, self.progress)
     }
 
     /// Records a response head.
     pub(super) fn responded<B>(mut self, response: &Response<B>, settings: BalancingSettings) {
         const GRPC_STATUS: http::HeaderName = http::HeaderName::from_static("grpc-status");
-        self.failure = None;
+        self.outcome = None;
 
         // A gRPC call that fails immediately has status 200 and no trailers.
         let is_grpc_error = response.headers().get(GRPC_STATUS).is_some_and(|status| status != "0");
@@ -99,7 +105,7 @@ impl<'a> PendingAttempt<'a> {
 
     /// Records a failure, or nothing if it says nothing about the member.
     pub(super) fn failed(mut self, failure: Option<Failure>) {
-        self.failure = failure;
+        self.outcome = failure.map(Outcome::Failed);
     }
 
     /// Records a failed TLS or HTTP/2 handshake. A failed TCP handshake has its own backoff.
@@ -112,7 +118,7 @@ impl<'a> PendingAttempt<'a> {
 
 impl Drop for PendingAttempt<'_> {
     fn drop(&mut self) {
-        let Some(failure) = self.failure else { return };
+        let Some(outcome) = self.outcome else { return };
         let began_ms = match self.progress.map(Progress::stage) {
             None => self.began_ms,
             Some((Stage::Sending | Stage::Done, since_ms)) => self.began_ms.max(since_ms),
@@ -120,8 +126,14 @@ impl Drop for PendingAttempt<'_> {
             Some((Stage::Receiving | Stage::TooLarge | Stage::Broken, _)) => return,
         };
 
-        let attempt = FailedAttempt { failure, responses: self.responses, began_ms, ended_ms: clock::now_ms() };
-        self.pool.record_failure(&self.member, attempt);
+        let responses = self.responses;
+        let ended_ms = clock::now_ms();
+        match outcome {
+            Outcome::Cancelled => self.member.health().record_cancellation(responses, began_ms, ended_ms),
+            Outcome::Failed(failure) => {
+                self.pool.record_failure(&self.member, FailedAttempt { failure, responses, began_ms, ended_ms });
+            }
+        }
     }
 }
 
@@ -191,10 +203,10 @@ mod tests {
         (0..count).map(|n| Arc::new(Member::new(([10, 0, 0, 1], 1000 + n).into()))).collect()
     }
 
-    /// Lets a request wait for 3 s from `*now_ms`, and ejects the member if that is allowed.
-    fn cancel(members: &[Arc<Member>], member: &Member, now_ms: &mut u64, gauge: &Gauge) {
+    /// Lets a request time out 3 s after `*now_ms`, and ejects the member if that is allowed.
+    fn time_out(members: &[Arc<Member>], member: &Member, now_ms: &mut u64, gauge: &Gauge) {
         let began_ms = std::mem::replace(now_ms, *now_ms + 3_000);
-        let attempt = FailedAttempt { failure: Failure::Cancelled, responses: 0, began_ms, ended_ms: *now_ms };
+        let attempt = FailedAttempt { failure: Failure::Timeout, responses: 0, began_ms, ended_ms: *now_ms };
         let since_ms = member.health().record_failure(attempt);
         if since_ms.is_some_and(|since_ms| may_eject(members, member, |peer| !peer.has_failed_since(since_ms))) {
             member.health().eject(u64::MAX, || EjectedCount::new(gauge));
@@ -206,7 +218,7 @@ mod tests {
         for (count, expected) in [(1, 0), (2, 1), (3, 1), (4, 2), (30, 10)] {
             let (members, mut now_ms, gauge) = (members(count), 0, Gauge::default());
             for member in members.iter().flat_map(|member| [member; 5]) {
-                cancel(&members, member, &mut now_ms, &gauge);
+                time_out(&members, member, &mut now_ms, &gauge);
             }
             assert_eq!(gauge.get(), expected, "of {count}");
             drop(members);
@@ -218,11 +230,11 @@ mod tests {
     fn requests_that_fail_on_every_member_eject_none() {
         let (members, mut now_ms, gauge) = (members(3), 0, Gauge::default());
         for member in members.iter().cycle().take(30) {
-            cancel(&members, member, &mut now_ms, &gauge);
+            time_out(&members, member, &mut now_ms, &gauge);
         }
         assert_eq!(gauge.get(), 0);
         // The old failures of the others do not protect a member.
-        (0..3).for_each(|_| cancel(&members, &members[0], &mut now_ms, &gauge));
+        (0..3).for_each(|_| time_out(&members, &members[0], &mut now_ms, &gauge));
         assert_eq!(gauge.get(), 1);
     }
 }

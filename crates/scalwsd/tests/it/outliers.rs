@@ -115,26 +115,24 @@ async fn one_of_60_requests_waits_for_a_hung_member_if_no_client_gives_up() {
 }
 
 #[tokio::test]
-async fn three_requests_of_a_sequential_client_wait_for_a_hung_member() {
+async fn a_hung_member_is_avoided_after_its_clients_give_up() {
     let hung = Faulty::start(true).await;
-    let fixture = one_of_three(&hung, |_| {}).await;
-    for expected_ejections in [0, 1, 1] {
-        let waiting = within(async {
-            loop {
-                if let Some(waiting) = hung.catches(&fixture).await {
-                    break waiting;
-                }
-            }
-        });
-        give_up(&fixture, waiting.await).await;
-        assert_eq!(ejections(&fixture), expected_ejections);
+    let (mut fixture, a, b) = (Fixture::new().await, Backend::start("a").await, Backend::start("b").await);
+    let members = [&*hung.address, &a.address, &b.address];
+    fixture.serve("web", &members, |forward| forward.options.balancing = Balancing::RoundRobin).await;
+    let mut waiting = Vec::new();
+    while waiting.len() < 4 {
+        waiting.extend(hung.catches(&fixture).await);
     }
-    for _ in 0..60 {
-        assert!(hung.catches(&fixture).await.is_none(), "a second probe followed the first");
+    give_up(&fixture, waiting).await;
+
+    let cookie = Balancing::Cookie(serde_json::from_str(r#"{"name": "s", "path": "/"}"#).unwrap());
+    for balancing in [Balancing::LeastLoaded, Balancing::RoundRobin, cookie] {
+        fixture.serve("web", &members, |forward| forward.options.balancing = balancing.clone()).await;
+        for _ in 0..30 {
+            assert!(hung.catches(&fixture).await.is_none(), "{balancing:?}");
+        }
     }
-    assert!(
-        has_metric(&fixture, "ejections_total{reason=\"cancelled\"} 1") && has_metric(&fixture, "members_ejected 1")
-    );
 }
 
 #[tokio::test]
@@ -171,36 +169,52 @@ async fn a_new_session_goes_to_an_ejected_member_only_as_a_probe() {
     }
 }
 
+/// Sends `request`, and returns its connection once one of the `backends` has it.
+async fn begin(fixture: &Fixture, backends: &[Backend], request: &str) -> TcpStream {
+    let requests = || backends.iter().map(Backend::requests).sum::<usize>();
+    let (before, mut stream) = (requests(), connect(fixture.http).await);
+    stream.write_all(request.as_bytes()).await.unwrap();
+    until(|| requests() > before).await;
+    stream
+}
+
 #[tokio::test]
-async fn cancelling_slow_requests_or_uploads_ejects_no_healthy_member() {
-    // Without other traffic, all members fail alike. With it, only the first gets slow requests.
-    let scenario = async |request: &str, slow_members: usize, has_other_traffic: bool| {
-        let mut fixture = Fixture::new().await;
-        let backends = [Backend::start("a").await, Backend::start("b").await, Backend::start("c").await];
-        fixture.serve("web", &backends.each_ref().map(|b| b.address.as_str()), |_| {}).await;
-        let requests = || backends.iter().map(Backend::requests).sum::<usize>();
-        for _ in 0..3 {
-            let mut waiting = Vec::new();
-            while waiting.len() < slow_members {
-                let (before, first_before) = (requests(), backends[0].requests());
-                let mut stream = connect(fixture.http).await;
-                stream.write_all(request.as_bytes()).await.unwrap();
-                until(|| requests() > before).await;
-                waiting.extend((slow_members > 1 || backends[0].requests() > first_before).then_some(stream));
-            }
-            give_up(&fixture, waiting).await;
-            for _ in 0..if has_other_traffic { 3 } else { 0 } {
-                assert_eq!(send(&mut connect(fixture.http).await, REQUEST).await.status, 200);
-            }
-        }
-        assert_eq!(ejections(&fixture), 0, "{request:?} to {slow_members} members");
-    };
+async fn a_slow_member_keeps_its_share_after_two_cancellations() {
     let slow = "GET /hang HTTP/1.1\r\nHost: web\r\n\r\n";
-    tokio::join!(
-        scenario(slow, 6, false),
-        scenario(slow, 1, true),
-        scenario("POST / HTTP/1.1\r\nHost: web\r\nContent-Length: 9\r\n\r\nhalf", 1, false),
-    );
+    let mut fixture = Fixture::new().await;
+    let backends = [Backend::start("a").await, Backend::start("b").await];
+    let members = backends.each_ref().map(|backend| backend.address.as_str());
+
+    // One key sends both requests to the same member.
+    let by_key = Balancing::Hash(serde_json::from_str(r#"[{"text": "key"}]"#).unwrap());
+    fixture.serve("web", &members, |forward| forward.options.balancing = by_key).await;
+    for _ in 0..2 {
+        give_up(&fixture, begin(&fixture, &backends, slow).await).await;
+    }
+    assert_eq!(ejections(&fixture), 0);
+
+    fixture.serve("web", &members, |_| {}).await;
+    let mut waiting = Vec::new();
+    for _ in 0..12 {
+        waiting.push(begin(&fixture, &backends, slow).await);
+    }
+    let targets = fixture.worker.members.targets(&set_name("web").to_string());
+    let loads: Vec<_> = targets.load().iter().map(|member| member.load()).collect();
+    assert!(loads.iter().all(|load| (5..=7).contains(load)), "{loads:?}");
+}
+
+#[tokio::test]
+async fn a_cancelled_upload_does_not_count_against_its_member() {
+    let mut fixture = Fixture::new().await;
+    let backends = [Backend::start("a").await, Backend::start("b").await];
+    fixture.serve("web", &backends.each_ref().map(|backend| backend.address.as_str()), |_| {}).await;
+    let upload = "POST / HTTP/1.1\r\nHost: web\r\nContent-Length: 9\r\n\r\nhalf";
+    give_up(&fixture, begin(&fixture, &backends, upload).await).await;
+
+    for _ in 0..3 {
+        assert_eq!(send(&mut connect(fixture.http).await, REQUEST).await.status, 200);
+    }
+    assert_eq!(backends.each_ref().map(Backend::requests), [2, 2]);
 }
 
 /// Serves `broken` members that always return 503 and `healthy` others. Returns how many of 60 requests fail.
