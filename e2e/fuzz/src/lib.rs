@@ -11,6 +11,7 @@ mod manifest;
 mod push_pair;
 mod push_server;
 mod router_paths;
+mod session_token;
 mod webhook;
 mod wire;
 
@@ -33,6 +34,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "push-pair", run: push_pair::run },
     Target { name: "push-server", run: push_server::run },
     Target { name: "router-paths", run: router_paths::run },
+    Target { name: "session-token", run: session_token::run },
     Target { name: "controller-ports", run: controller_ports::run },
     Target { name: "webhook", run: webhook::run },
     Target { name: "wire", run: wire::run },

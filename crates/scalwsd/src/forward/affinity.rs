@@ -1,15 +1,17 @@
 //! Implements stateless session affinity: a cookie or header holds a key on a hash ring that all proxies share.
 //!
 //! A random key can move to a new member. A persistent session uses one of its member's own points, which never moves.
+//! If the backend sets the header too, the client gets that value wrapped with the token, and the backend gets it back.
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use config::{PoolName, SameSite};
 use http::header::SET_COOKIE;
-use http::{HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use router::RequestInfo;
 
+use super::session_token::{self, Token, TokenCodec};
 use crate::upstream::member_sets::MemberList;
 use crate::upstream::ring;
 
@@ -17,18 +19,9 @@ use crate::upstream::ring;
 #[derive(Debug)]
 pub(super) struct Affinity {
     cookie: config::Affinity,
-    /// Distinguishes this Service's cookie from a canary's or another route's cookie of the same name.
-    prefix: String,
-    /// Obscures the key from clients that do not know the Service name.
-    mask: u64,
-}
-
-/// The content of the cookie or header.
-#[derive(Clone, Copy)]
-pub(super) struct Token {
-    pub(super) key: u64,
-    /// The Unix time in milliseconds at which the session began, if it has an absolute timeout.
-    began_ms: Option<u64>,
+    /// The header that carries the token, unless a cookie does.
+    header: Option<HeaderName>,
+    codec: TokenCodec,
 }
 
 /// The session of one request.
@@ -38,37 +31,32 @@ pub(super) struct Session<'a> {
     /// The client sent no valid token.
     new: bool,
     https: bool,
+    /// The request's values of the header, without the tokens.
+    backend_values: Box<[HeaderValue]>,
 }
 
 impl Affinity {
     /// `repeat` is the number of earlier shares of the route with the same Service and port.
     pub(super) fn new(cookie: &config::Affinity, pool: &PoolName, repeat: usize) -> Affinity {
-        // The variant is excluded, so that sessions survive a protocol or TLS change.
-        let derived = |what: &str| ring::key_of(&format!("{what} {}/{}:{}", pool.namespace, pool.service, pool.port));
-        let mark = derived("mark").wrapping_add(repeat as u64);
-        Affinity { cookie: cookie.clone(), prefix: format!("{mark:016x}"), mask: derived("mask") }
+        let header = if cookie.in_header { cookie.name.parse().ok() } else { None };
+        Affinity { cookie: cookie.clone(), header, codec: TokenCodec::new(pool, repeat) }
     }
 
     /// Returns the request's unexpired tokens for this Service.
     pub(super) fn tokens(&self, info: &RequestInfo<'_>) -> impl Iterator<Item = Token> {
-        let config::Affinity { name, in_header, .. } = &self.cookie;
-        let headers = in_header.then(|| info.headers.get_all(name).iter().filter_map(|value| value.to_str().ok()));
-        let cookies = (!in_header).then(|| info.cookies(name));
-        headers.into_iter().flatten().chain(cookies.into_iter().flatten()).filter_map(|value| self.decode(value))
+        let cookies = self.header.is_none().then(|| info.cookies(&self.cookie.name));
+        let cookies = cookies.into_iter().flatten().map(str::as_bytes);
+        self.header_values(info.headers).chain(cookies).filter_map(|value| self.unexpired(self.codec.decode(value)?))
     }
 
-    fn decode(&self, value: &str) -> Option<Token> {
-        let (key, began_ms) = value.strip_prefix(&self.prefix)?.split_at_checked(16)?;
-        let key = u64::from_str_radix(key, 16).ok()? ^ self.mask;
-        let Some(seconds) = self.cookie.absolute_timeout else { return Some(Token { key, began_ms: None }) };
-        let began_ms = u64::from_str_radix(began_ms, 16).ok()?;
+    fn header_values<'h>(&self, headers: &'h HeaderMap) -> impl Iterator<Item = &'h [u8]> {
+        self.header.iter().flat_map(|name| headers.get_all(name)).map(HeaderValue::as_bytes)
+    }
+
+    fn unexpired(&self, token: Token) -> Option<Token> {
+        let Some(seconds) = self.cookie.absolute_timeout else { return Some(Token { began_ms: None, ..token }) };
         // The clock of the proxy that began the session may be ahead.
-        (unix_ms().abs_diff(began_ms) < u64::from(seconds) * 1000).then_some(Token { key, began_ms: Some(began_ms) })
-    }
-
-    fn encode(&self, token: Token) -> String {
-        let began_ms = token.began_ms.map(|ms| format!("{ms:x}")).unwrap_or_default();
-        format!("{}{:016x}{began_ms}", self.prefix, token.key ^ self.mask)
+        (unix_ms().abs_diff(token.began_ms?) < u64::from(seconds) * 1000).then_some(token)
     }
 
     /// Returns the request's token, unless it is bound to a member that is gone.
@@ -76,10 +64,25 @@ impl Affinity {
         self.tokens(info).find(|token| !self.cookie.persistent || members.ring().has_point(token.key))
     }
 
-    pub(super) fn session(&self, info: &RequestInfo<'_>, members: &MemberList) -> Session<'_> {
-        let token = self.resume(info, members);
+    /// `of_route` are the affinities of all shares, any of which may have issued a token of the request.
+    pub(super) fn session(
+        &self,
+        info: &RequestInfo<'_>,
+        members: &MemberList,
+        of_route: &[Option<Affinity>],
+    ) -> Session<'_> {
+        let resumed = self.resume(info, members);
         let begin = || Token { key: new_key(members), began_ms: self.cookie.absolute_timeout.map(|_| unix_ms()) };
-        Session { affinity: self, token: token.unwrap_or_else(begin), new: token.is_none(), https: info.https }
+        let token = resumed.unwrap_or_else(begin);
+
+        let backend_values = self.header_values(info.headers).filter_map(|value| backend_value(value, of_route));
+        Session {
+            affinity: self,
+            token,
+            new: resumed.is_none(),
+            https: info.https,
+            backend_values: backend_values.collect(),
+        }
     }
 
     /// Returns the `Set-Cookie` value (RFC 6265 section 4.1.1).
@@ -102,8 +105,53 @@ impl Affinity {
 }
 
 impl Session<'_> {
-    /// Returns the response header that binds the client to `responder`, if a new one is needed.
-    pub(super) fn header(&self, responder: SocketAddr, members: &MemberList) -> Option<(HeaderName, HeaderValue)> {
+    /// Removes the tokens from the session header of a request.
+    pub(super) fn unwrap_request(&self, headers: &mut HeaderMap) {
+        if let Some(name) = &self.affinity.header {
+            replace(headers, name, self.backend_values.iter().cloned());
+        }
+    }
+
+    /// Adds the token to a response if the client needs it. `responder` is `None` if the member is unknown.
+    pub(super) fn bind_response(&self, headers: &mut HeaderMap, responder: Option<SocketAddr>, members: &MemberList) {
+        let changed = responder.and_then(|responder| self.changed_token(responder, members));
+        if let Some(name) = &self.affinity.header {
+            return self.set_header(headers, name, changed);
+        }
+
+        let line = changed.map(|token| self.affinity.line(&self.affinity.codec.encode(token), self.https));
+        if let Some(Ok(line)) = line.map(HeaderValue::try_from) {
+            headers.append(SET_COOKIE, line);
+        }
+    }
+
+    fn set_header(&self, headers: &mut HeaderMap, name: &HeaderName, changed: Option<Token>) {
+        let of_response: Vec<_> = headers.get_all(name).iter().cloned().collect();
+        if !of_response.is_empty() {
+            // Without a member to bind a new session to, the value stays as it is.
+            let resumed = if self.new { None } else { Some(self.token) };
+            if let Some(token) = changed.or(resumed) {
+                replace(headers, name, self.wrapped(token, &of_response));
+            }
+            return;
+        }
+
+        let Some(token) = changed else { return };
+        if self.backend_values.is_empty() {
+            replace(headers, name, self.affinity.codec.encode(token).try_into().ok());
+        } else if self.new {
+            // A token alone would make the client forget the backend's value. A resumed session does not follow a retry,
+            // because its state is in the member that set the value.
+            replace(headers, name, self.wrapped(token, &self.backend_values));
+        }
+    }
+
+    fn wrapped(&self, token: Token, values: &[HeaderValue]) -> impl Iterator<Item = HeaderValue> {
+        values.iter().filter_map(move |value| self.affinity.codec.wrap(token, value.as_bytes()).try_into().ok())
+    }
+
+    /// Returns the token that binds the client to `responder`, if a new one is needed.
+    fn changed_token(&self, responder: SocketAddr, members: &MemberList) -> Option<Token> {
         let cookie = &self.affinity.cookie;
         let failed_over = || members.by_key(self.token.key, |_| true).is_none_or(|member| member.address != responder);
         if !(self.new || cookie.change_on_failure && failed_over()) {
@@ -115,17 +163,32 @@ impl Session<'_> {
         } else {
             self.token.key
         };
-        let value = self.affinity.encode(Token { key, ..self.token });
-        if cookie.in_header {
-            return Some((cookie.name.parse().ok()?, value.try_into().ok()?));
-        }
-        Some((SET_COOKIE, self.affinity.line(&value, self.https).try_into().ok()?))
+        Some(Token { key, ..self.token })
     }
 }
 
-/// Returns a random key, if possible of a member that is not ejected or is due for a probe.
+/// Returns what the backend gets for a client's value of the session header.
+fn backend_value(value: &[u8], of_route: &[Option<Affinity>]) -> Option<HeaderValue> {
+    if let Some((_, inner)) = session_token::split(value) {
+        return HeaderValue::from_bytes(inner).ok();
+    }
+    // A backend would take a token for an unknown session of its own, and might refuse to begin one.
+    if of_route.iter().flatten().any(|affinity| affinity.codec.decode(value).is_some()) {
+        return None;
+    }
+    HeaderValue::from_bytes(value).ok()
+}
+
+fn replace(headers: &mut HeaderMap, name: &HeaderName, values: impl IntoIterator<Item = HeaderValue>) {
+    headers.remove(name);
+    for value in values {
+        headers.append(name, value);
+    }
+}
+
+/// Returns a random key, if possible of a member that takes new sessions.
 fn new_key(members: &MemberList) -> u64 {
-    let is_served = |key: &u64| members.by_key(*key, |_| true).is_none_or(|member| !member.is_skipped());
+    let is_served = |key: &u64| members.by_key(*key, |_| true).is_none_or(|member| members.takes_sessions(member));
     std::iter::repeat_with(rand::random).take(32).find(is_served).unwrap_or_else(rand::random)
 }
 

@@ -158,7 +158,7 @@ impl Balancer {
             },
             Balancer::Cookie(affinities) => {
                 let affinity = affinities.get(share).and_then(Option::as_ref);
-                let session = affinity.map(|affinity| affinity.session(info, &pool.targets.load()));
+                let session = affinity.map(|affinity| affinity.session(info, &pool.targets.load(), affinities));
                 (session.as_ref().map_or(Strategy::LeastLoaded, |session| Strategy::Key(session.token.key)), session)
             }
         };

@@ -12,6 +12,7 @@ mod long_lived;
 mod mirror;
 mod response;
 mod response_rewrite;
+pub mod session_token;
 mod upgrade;
 
 use std::pin::pin;
@@ -208,6 +209,10 @@ impl<'a> ForwardContext<'a> {
         *request.extensions_mut() = std::mem::take(&mut head.extensions);
 
         let headers = request.headers_mut();
+        // This comes first, so that a wrapped value cannot replace a header that the proxy or the route sets.
+        if let Some(session) = &plan.destination.session {
+            session.unwrap_request(headers);
+        }
         let http2 = plan.destination.pool.is_ok_and(|pool| pool.protocol == UpstreamProtocol::H2);
         record.id = Some(headers::prepare_request(headers, source, http2));
         // HTTP/2 names the host in `:authority` (RFC 9113 section 8.3.1), and HTTP/1.0 may not name it at all.

@@ -1,6 +1,5 @@
 //! Converts an upstream response into the response to the client.
 
-use http::header::SET_COOKIE;
 use http::{HeaderName, Response, StatusCode};
 use hyper::body::Body;
 use router::Reason;
@@ -29,15 +28,11 @@ impl ForwardContext<'_> {
             share.response_headers.apply_exact(response.headers_mut());
         }
 
-        if let (Some(session), Ok(pool)) = (plan.destination.session, plan.destination.pool)
+        if let (Some(session), Ok(pool)) = (&plan.destination.session, plan.destination.pool) {
             // A session that is bound to the cluster IP would lose its member for good.
-            && !pool.is_cluster_ip(connection.member())
-            && let Some((name, value)) = session.header(connection.member().address, &pool.targets.load())
-        {
-            if name != SET_COOKIE {
-                response.headers_mut().remove(&name);
-            }
-            response.headers_mut().append(name, value);
+            let member = connection.member();
+            let responder = if pool.is_cluster_ip(member) { None } else { Some(member.address) };
+            session.bind_response(response.headers_mut(), responder, &pool.targets.load());
         }
 
         if plan.destination.is_fallback {

@@ -155,7 +155,7 @@ impl Member {
     }
 
     /// Returns whether the member is ejected and no probe is due.
-    pub(crate) fn is_skipped(&self) -> bool {
+    pub(super) fn is_skipped(&self) -> bool {
         self.health().is_skipped(clock::now_ms())
     }
 

@@ -22,6 +22,7 @@ mod forwarding;
 mod gateway_listeners;
 mod gateway_routes;
 mod grpc_web;
+mod header_sessions;
 mod honest_load;
 mod integrity;
 mod isolation;
