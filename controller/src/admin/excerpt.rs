@@ -137,7 +137,9 @@ impl StatusView {
                     fragment.flatten().is_some_and(|fragment| domains.contains(&fragment.domain))
                 };
                 roots.extend(own.filter(|(fleet, _)| fleet == name).map(|(_, id)| id).filter(is_covering).cloned());
-                for variant in ["", FragmentName::WITHOUT_HOST].map(str::to_owned) {
+                // The fragment of an ACME solver on a listener has the name as its variant.
+                let of_solver = domains.first().map_or("", Domain::as_str);
+                for variant in ["", FragmentName::WITHOUT_HOST, of_solver].map(str::to_owned) {
                     let fragment = FragmentName { source: user.reference(), domain: domain.clone(), variant };
                     roots.insert(ResourceId { kind: Kind::Fragment, name: fragment.to_name() });
                 }

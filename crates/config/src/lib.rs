@@ -30,7 +30,7 @@ pub use validate::claims::{check_claims, check_match};
 pub use validate::options::{check_compression, read_secret_headers};
 pub use validate::rules::{RuleError, check_rules};
 
-pub use body::challenge::{ACME_CHALLENGE_PATH, ChallengeBody};
+pub use body::challenge::{ACME_CHALLENGE_PATH, ChallengeBody, is_challenge_path};
 pub use body::changes::{HeaderChanges, PathRewrite};
 pub use body::claims::RequiredClaim;
 pub use body::forwarding::{

@@ -20,5 +20,6 @@ mod safe_changes;
 mod secret_leaks;
 mod serial;
 mod session_tickets;
+mod shared_gateway;
 mod up;
 mod version_skew;

@@ -28,7 +28,7 @@ impl ChallengeBody {
 }
 
 /// Returns whether `path` is exactly that of one token.
-pub(super) fn is_challenge_path(path: &str) -> bool {
+pub fn is_challenge_path(path: &str) -> bool {
     path.strip_prefix(ACME_CHALLENGE_PATH).and_then(|rest| rest.strip_prefix('/')).is_some_and(is_base64url)
 }
 

@@ -1,6 +1,7 @@
 //! Explains which route matches a request and which routes it outranks.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use config::{
     ACME_CHALLENGE_PATH, Claims, Domain, HostBody, HostName, Kind, Loaded, Match, PathMatch, RouteAction, TypedName,
@@ -57,16 +58,16 @@ impl<'a> Explainer<'a> {
             budget,
         };
         let matched = router::find_route(&incoming, self).map_err(|early| {
-            let why = match (&early, host.map(MatchedHost::name)) {
+            let why = match (&early, host) {
                 (EarlyResponse::NoHost, _) => format!("no object of this fleet has the host {name}"),
-                (EarlyResponse::HostNotLive, Some(host)) => self.why_not_served(host),
-                (EarlyResponse::NoRoute, Some(host)) => no_match_message(host, path, &self.matches(host, name)),
+                (EarlyResponse::HostNotLive, Some(host)) => self.why_not_served(host.name()),
+                (EarlyResponse::NoRoute, Some(host)) => no_match_message(host.name(), path, &self.matches(host)),
                 _ => early.to_string(),
             };
             Outcome::response(early.reason(), early.status().as_u16(), why)
         })?;
         let found = &matched.found;
-        self.record_matches(matched.host.name(), name, found, &matched.path);
+        self.record_matches(matched.host, found, &matched.path);
         let why = match self.resources.route(found.fragment.name(), found.claim) {
             Some(route) if found.built => return Ok((matched, route)),
             _ => match self.resources.get(Kind::Fragment, found.fragment.name().clone()) {
@@ -78,8 +79,8 @@ impl<'a> Explainer<'a> {
     }
 
     /// Records the match that wins and those that it outranks. `path` must be normalized.
-    fn record_matches(&mut self, host: &HostName, name: &str, found: &Found<'_, ()>, path: &str) {
-        let matches = self.matches(host, name);
+    fn record_matches(&mut self, host: &MatchedHost<'_>, found: &Found<'_, ()>, path: &str) {
+        let matches = self.matches(host);
         let Some(claims) = self.resources.claims(found.fragment.name()) else { return };
         let winner = claims.matches.get(found.claim);
         for (fragment, one) in matches {
@@ -91,7 +92,7 @@ impl<'a> Explainer<'a> {
                     hostname.map(|hostname| format!("for the hostname {}", display_name(hostname))).unwrap_or_default();
                 self.record(Stage::Route, describe(one), source, detail);
                 self.canaries = fragment.origin.iter().filter(|object| **object != name.source).cloned().collect();
-            } else if self.matches_alone(host, fragment, one, path) {
+            } else if self.matches_alone(host.name(), fragment, one, path) {
                 let is_equal = winner.is_some_and(|winner| winner.key.rank == one.key.rank);
                 let why = match is_equal {
                     _ if hostname != claims.hostname.as_ref() => "a less specific hostname",
@@ -106,13 +107,16 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// Returns a host's matches for a name, and their fragments, in precedence order.
-    fn matches(&self, host: &HostName, name: &str) -> Vec<(&'a Loaded, &'a Match)> {
+    /// Returns the matches that the request can reach, and their fragments, in precedence order.
+    fn matches(&self, host: &MatchedHost<'_>) -> Vec<(&'a Loaded, &'a Match)> {
+        let mut reachable = BTreeSet::new();
+        host.for_each_match(&mut |fragment, _| {
+            reachable.insert(fragment.name().clone());
+        });
+
         let mut matches = Vec::new();
-        for fragment in self.resources.all().filter(|it| hostname(it).is_none_or(|hostname| hostname.covers(name))) {
-            let claims =
-                fragment.claims.iter().filter(|it| it.host == host.domain && it.listeners.contains(&host.listener));
-            matches.extend(claims.flat_map(|claims| &claims.matches).map(|one| (fragment, one)));
+        for fragment in self.resources.all().filter(|it| reachable.contains(&it.id.name)) {
+            matches.extend(fragment.claims.iter().flat_map(|claims| &claims.matches).map(|one| (fragment, one)));
         }
         // An exact hostname is first, then the longest wildcard, then none.
         let width = |it: Option<&Domain>| Reverse(it.map(|it| (!it.as_str().starts_with('*'), it.as_str().len())));

@@ -134,7 +134,7 @@ impl Engine {
             && let Some((claims, state)) = self.stages.claims.host(key).zip(self.stages.hosts.get(key))
         {
             all.extend(
-                claims.all().map(|one| (Claim::of_ingress(one), !one.weak && state.admits(&one.source.namespace))),
+                claims.all().map(|one| (Claim::of_ingress(one), !one.weak && state.admits_ingress(&one.source))),
             );
         }
         for (port, (of_port, decided)) in owners.ports.iter() {

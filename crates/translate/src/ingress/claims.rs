@@ -38,8 +38,9 @@ impl Registration {
             // Each copy also costs a fragment.
             let size = 1 + claim.size();
             let uses_acme = choices.is_some_and(|choices| choices.uncovered.contains_key(&key.domain));
-            let claim =
-                HostClaim { claimant: parsed.claimant(claim), has_rule, has_root, size, certificates, uses_acme };
+            let is_solver = parsed.answers_only_tokens(&key.domain, claim);
+            let claimant = parsed.claimant(claim);
+            let claim = HostClaim { claimant, has_rule, is_solver, has_root, size, certificates, uses_acme };
             Some((key, (claim, request)))
         });
 

@@ -32,6 +32,8 @@ pub(crate) struct HostClaim {
     pub(crate) claimant: Claimant,
     /// Whether the object has a rule for the host. An alias, a name in `spec.tls` and an ACME solver do not count.
     pub(crate) has_rule: bool,
+    /// Whether the object only answers single ACME tokens for this name. See [`crate::tenancy::solvers`].
+    pub(crate) is_solver: bool,
     /// Whether the object has the prefix path `/` on the host.
     pub(crate) has_root: bool,
     /// The size of the object's routes, which each alias of the host copies.

@@ -14,7 +14,7 @@ use crate::gateway::parent::ParentView;
 use crate::ingress::hosts::{self, HostState};
 use crate::model::HostKey;
 use crate::owner_table::{Row, Scope};
-use crate::tenancy::claims::HostClaims;
+use crate::tenancy::claims::{HostClaims, NamespaceClaims};
 use crate::tenancy::domains::Assignment;
 use crate::tenancy::host_grants::Grants;
 use crate::tenancy::login_hosts::Answers;
@@ -98,10 +98,13 @@ impl View<'_> {
                 is_assigned_explicitly: assignment.is_explicit(),
             };
             in_scope().for_each(|(_, claims)| grants.delegate(&key.domain, claims));
-            let ingress = ownership.as_ref().ok().and_then(|owner| ingresses?.of(&owner.namespace)?.oldest());
+            let own_ingresses = ownership.as_ref().ok().and_then(|owner| ingresses?.of(&owner.namespace));
+            let ingress = own_ingresses.and_then(NamespaceClaims::oldest_except_solvers);
+            let with_solvers = ingresses.filter(|claims| claims.has_solver());
+            let mut solver_site = None;
             let mut contested: BTreeSet<_> = in_scope().map(|(port, _)| *port).collect();
-            // Nothing reads the ports of a name that only Ingresses claim.
-            let has_readers = key.domain.is_wildcard() || !ports.is_empty() || is_protected;
+            // Only a solver reads the ports of a name that only Ingresses claim.
+            let has_readers = key.domain.is_wildcard() || !ports.is_empty() || is_protected || with_solvers.is_some();
             if scope == Scope::Host && !has_one_gateway && has_readers {
                 contested.extend(default_ports);
             }
@@ -109,7 +112,7 @@ impl View<'_> {
                 let is_default_port = default_ports.contains(&port);
                 let route_row = if key.domain.is_any() { self.row(key, Scope::Routes(port)) } else { None };
                 let route_reservation = self.reservation(key, route_row, assignment);
-                let contest = Contest {
+                let mut contest = Contest {
                     domain: &key.domain,
                     grants: &grants,
                     ingress: if is_default_port { ingress.map(Claim::of_ingress) } else { None },
@@ -121,7 +124,22 @@ impl View<'_> {
                     assignment: is_assigned_host.then_some(assignment),
                     is_default_port,
                 };
+
+                // The owner's solvers get only a port that nothing else needs.
+                if is_default_port
+                    && ingress.is_none()
+                    && let Some(solver) = own_ingresses.and_then(NamespaceClaims::oldest)
+                    && !contest.is_served_by_listener()
+                {
+                    contest.ingress = Some(Claim::of_ingress(solver));
+                }
+
                 let (owner, served) = contest.decide();
+                if port == ListenerName::tcp(fleet.http_port)
+                    && let Some(claims) = with_solvers
+                {
+                    solver_site = contest.solver_site(port, &owner, &served, claims).map(Box::new);
+                }
                 for namespace in served.into_iter() {
                     _ = decided.served.insert((port, namespace.into()), ())
                 }
@@ -132,8 +150,8 @@ impl View<'_> {
                 owners.ports.insert(port, (scope, owner));
             }
             if ingresses.is_some() {
-                is_shared |= ingress.is_some() && rules.shares_host(&key.domain);
-                decided.ingress = hosts::decide(self, key, &ownership, &owners, &is_allowed);
+                is_shared |= own_ingresses.is_some() && rules.shares_host(&key.domain);
+                decided.ingress = hosts::decide(self, key, &ownership, &owners, solver_site, &is_allowed);
             }
             owners.scopes.insert(scope, Arc::new(ownership));
         }
@@ -187,10 +205,12 @@ impl View<'_> {
         let mut waiting = SmallSet::default();
 
         // A default backend beside rules asks for nothing.
-        let ingresses = self.stages.claims.host(key).into_iter().flat_map(HostClaims::oldest_of_each_namespace);
-        for namespace in ingresses.filter(|claim| !claim.weak).map(|claim| &claim.source.namespace) {
+        let namespaces = self.stages.claims.host(key).into_iter().flat_map(HostClaims::namespaces);
+        let ingresses = namespaces.filter_map(|claims| claims.oldest_except_solvers().or(claims.oldest()));
+        for claim in ingresses.filter(|claim| !claim.weak) {
+            let namespace = &claim.source.namespace;
             let is_owner = owners.owner().is_some_and(|owner| owner.namespace == namespace);
-            let is_served = decided.ingress.as_ref().is_some_and(|state| state.admits(namespace));
+            let is_served = decided.ingress.as_ref().is_some_and(|state| state.admits_ingress(&claim.source));
             if !is_owner && !is_served && is_allowed(namespace) {
                 waiting.insert(namespace.clone(), ());
             }

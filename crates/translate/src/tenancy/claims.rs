@@ -16,8 +16,9 @@ pub(crate) struct HostClaims {
 /// The claims of one namespace for one host.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NamespaceClaims {
-    /// Every claim, and whether it has a rule.
-    all: SmallMap<Claimant, bool>,
+    all: SmallMap<Claimant, Role>,
+    /// The number of claims of solvers.
+    solvers: usize,
     /// The number of claims with a rule.
     rules: usize,
     /// The number of claims with the prefix path `/`.
@@ -26,6 +27,13 @@ pub(crate) struct NamespaceClaims {
     pub(crate) size: usize,
     /// The claims with TLS.
     tls: SmallMap<TlsRank, Vec<CertificateName>>,
+}
+
+/// See [`HostClaim::has_rule`] and [`HostClaim::is_solver`].
+#[derive(Clone, Copy, Debug)]
+struct Role {
+    has_rule: bool,
+    is_solver: bool,
 }
 
 /// The rank of a claim with TLS. The best sorts first.
@@ -48,12 +56,17 @@ enum Source {
 impl NamespaceClaims {
     /// Returns the best claim with a rule, or else the best claim.
     pub(crate) fn first(&self) -> Option<&Claimant> {
-        self.all.iter().find(|(_, has_rule)| **has_rule == self.has_rule()).map(|(claimant, _)| claimant)
+        self.all.iter().find(|(_, role)| role.has_rule == self.has_rule()).map(|(claimant, _)| claimant)
     }
 
     /// Returns the best claim.
     pub(crate) fn oldest(&self) -> Option<&Claimant> {
         self.all.keys().next()
+    }
+
+    /// Returns the best claim that is not that of a solver.
+    pub(crate) fn oldest_except_solvers(&self) -> Option<&Claimant> {
+        self.all.iter().find(|(_, role)| !role.is_solver).map(|(claimant, _)| claimant)
     }
 
     pub(crate) fn has_root(&self) -> bool {
@@ -82,7 +95,8 @@ impl NamespaceClaims {
 
     fn add(&mut self, claim: &HostClaim) {
         let claimant = &claim.claimant;
-        self.all.insert(claimant.clone(), claim.has_rule);
+        self.all.insert(claimant.clone(), Role { has_rule: claim.has_rule, is_solver: claim.is_solver });
+        self.solvers += usize::from(claim.is_solver);
         self.rules += usize::from(claim.has_rule);
         self.roots += usize::from(claim.has_root);
         self.size += claim.size;
@@ -94,6 +108,7 @@ impl NamespaceClaims {
     fn remove(&mut self, claim: &HostClaim) {
         let claimant = &claim.claimant;
         self.all.remove(claimant);
+        self.solvers -= usize::from(claim.is_solver);
         self.rules -= usize::from(claim.has_rule);
         self.roots -= usize::from(claim.has_root);
         self.size -= claim.size;
@@ -126,6 +141,20 @@ impl HostClaims {
 
     pub(crate) fn oldest_of_each_namespace(&self) -> impl Iterator<Item = &Claimant> {
         self.by_namespace.values().filter_map(NamespaceClaims::oldest)
+    }
+
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = &NamespaceClaims> {
+        self.by_namespace.values()
+    }
+
+    /// Returns the claims with [`HostClaim::is_solver`].
+    pub(crate) fn solvers(&self) -> impl Iterator<Item = &Claimant> {
+        let claims = self.namespaces().filter(|claims| claims.solvers > 0).flat_map(|claims| claims.all.iter());
+        claims.filter(|(_, role)| role.is_solver).map(|(claimant, _)| claimant)
+    }
+
+    pub(crate) fn has_solver(&self) -> bool {
+        self.solvers().next().is_some()
     }
 
     /// Returns the claim if there is exactly one.

@@ -2,7 +2,7 @@
 //!
 //! `claims` and `port_claims` index the claims of Ingresses and of the Gateway API. `owner` gives a host to one of the
 //! namespaces that `domains` allows, unless another has a `reservation`. `port_owner` then applies that owner's
-//! `host_grants` on each port.
+//! `host_grants` on each port, and `solvers` finds the listener on which an Ingress answers ACME challenges.
 //! `required_policies` finds the RoutePolicies that the fleet demands, and `login_hosts` the hosts that need an
 //! assignment for authentication.
 //! `cost` estimates the memory of an object, `namespace_budget` applies the budget of a namespace, and `fleet_budget`
@@ -24,3 +24,4 @@ pub(crate) mod refusal;
 pub(crate) mod required_policies;
 pub(crate) mod reservation;
 mod shared_data;
+pub(crate) mod solvers;

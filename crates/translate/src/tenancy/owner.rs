@@ -14,7 +14,7 @@ use super::domains::Assignment;
 use super::port_claims::{Claim, ClaimKind, ListenerId, PortClaims};
 use super::reservation::Reservation;
 use crate::collections::SmallSet;
-use crate::objects::{NamespacedName, ObjectId};
+use crate::objects::{NamespacedName, ObjectId, ObjectKind};
 use crate::owner_table::Row;
 
 /// The owner of a claimed host, or why no claim gets it.
@@ -88,6 +88,22 @@ impl Conflict {
     /// Returns the conflict of the namespaces that may not use a host.
     pub(crate) fn of(ownership: &Ownership) -> Conflict {
         ownership.as_ref().map_or_else(Conflict::clone, |owner| owner.conflict(None))
+    }
+
+    /// Returns the fix for an ACME solver, which cannot use another host. It runs in the namespace of its Certificate.
+    pub(crate) fn solver_fix(&self) -> Option<String> {
+        match self {
+            Conflict::Owned { namespace, .. } | Conflict::Reserved(Reservation { namespace, .. }) => {
+                Some(format!("create the Certificate in namespace {namespace}, so that its ACME solver runs there"))
+            }
+            Conflict::Assigned(_) => {
+                Some("create the Certificate in one of those namespaces, so that its ACME solver runs there".to_owned())
+            }
+            Conflict::Older(source) if source.kind() == ObjectKind::Ingress => {
+                Some(format!("solve the ACME challenge with an Ingress in namespace {}", source.key().namespace))
+            }
+            Conflict::Unassigned(_) | Conflict::Older(_) => None,
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use compact_str::CompactString;
 use config::{Domain, ListenerName};
 
 use super::domains::Assignment;
@@ -70,8 +71,12 @@ pub(crate) struct PortOwner {
     pub(crate) refusal: Conflict,
     /// The oldest route of the one namespace whose routes are served, if the host has a row for routes.
     pub(crate) route_owner: Option<Claim>,
-    /// Whether unmatched requests may fall only to wider routes of the same namespaces.
+    /// Whether unmatched requests may fall only to wider routes of the same namespaces, their Gateways and the owner.
     pub(crate) is_exclusive: bool,
+    /// The namespace that owns the host.
+    pub(crate) host_owner: Option<CompactString>,
+    /// Those namespaces, for the exclusive routes of a wildcard on a wider listener. Otherwise empty.
+    pub(super) exclusive_to: Vec<String>,
     /// Whether namespaces that nobody has named may add routes. See [`config::RouteAction::shared_host`].
     pub(crate) is_shared: bool,
     /// The one stream route that gets the connections: that with the most specific hostname, and then the oldest.
@@ -88,7 +93,7 @@ pub(crate) struct Winner {
     pub(crate) is_non_owner: bool,
     pub(crate) claim: Claim,
     /// The hostname of the listener that gets the requests; `None` for an Ingress.
-    listener_host: Option<Domain>,
+    pub(super) listener_host: Option<Domain>,
 }
 
 /// What gets the requests for a port that the owner of a host does not use.
@@ -130,7 +135,7 @@ impl PortOwner {
 pub(crate) struct Wider<'a> {
     domain: &'a Domain,
     ownership: &'a Ownership,
-    port: &'a PortOwner,
+    pub(super) port: &'a PortOwner,
 }
 
 impl<'a> Wider<'a> {
@@ -144,7 +149,7 @@ impl<'a> Wider<'a> {
 pub(crate) struct Contest<'a> {
     pub(crate) domain: &'a Domain,
     pub(crate) grants: &'a Grants<'a>,
-    /// The oldest Ingress of the owner.
+    /// The oldest Ingress of the owner that competes for the port.
     pub(crate) ingress: Option<Claim>,
     pub(crate) claims: &'a PortClaims,
     /// From the most specific to `*`.
@@ -173,6 +178,8 @@ impl<'a> Contest<'a> {
             refusal: Conflict::of(self.grants.ownership),
             route_owner: None,
             is_exclusive: false,
+            host_owner: self.grants.ownership.as_ref().ok().map(|owner| owner.namespace.clone()),
+            exclusive_to: Vec::new(),
             is_shared: false,
             stream_route: None,
             recipients: Vec::new(),
@@ -391,6 +398,12 @@ impl<'a> Contest<'a> {
         port.is_shared = served.iter().any(|(group, _)| self.grants.admits_others(self.domain, group));
         port.stream_route = self.stream_route(&served);
 
+        if port.is_exclusive && self.domain.is_wildcard() && first.host != *self.domain {
+            let namespaces = served.iter().flat_map(|(group, _)| [&group.namespace, &group.listener.gateway.namespace]);
+            let namespaces = BTreeSet::from_iter(namespaces.chain(&port.host_owner));
+            port.exclusive_to = namespaces.into_iter().map(ToString::to_string).collect();
+        }
+
         served.iter().map(|(group, _)| &*group.namespace).collect()
     }
 
@@ -469,7 +482,7 @@ impl<'a> Contest<'a> {
                 return true;
             }
 
-            // Requests continue to the next wider host only from routes that are not exclusive.
+            // Exclusive routes pass requests on only to the wildcard's owner, and to the Gateway that has them already.
             if port.is_exclusive || winner.claim.kind != ClaimKind::Route {
                 return false;
             }

@@ -105,6 +105,9 @@ impl IngressReferences {
                 let is_certain = !assignment.reads_labels() || labels(namespace).is_some();
                 let is_denied = is_certain && !self.previous_hosts.contains(domain);
                 if is_denied { &mut forbidden_hosts } else { &mut lost_hosts }.push((key, claim.field));
+            } else if self.parsed.answers_only_tokens(domain, claim) {
+                // A solver may share the host of another namespace. If it is refused, its Event says where to put it.
+                continue;
             } else if claim.field != Field::Alias && loses(stages, rules, &key, namespace) {
                 lost_hosts.push((key, claim.field));
             }

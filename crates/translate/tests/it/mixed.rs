@@ -12,9 +12,12 @@ use crate::fail_closed::{self, REQUEST_PATHS, requests};
 use crate::ownership::{restart_after, restart_with};
 use crate::support::gateway_api::{self, NAMESPACES, manifest};
 use crate::support::proxy::{INTRUDER, Outcome, Proxy, Request, Response};
+use crate::support::shared_hosts::TOKEN_PATH;
 use crate::support::{assert_consistent, object, shared_hosts};
 
 const INGRESS_HOSTS: [&str; 6] = ["h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "*.h.x.io", ""];
+/// The number of leading [`INGRESS_HOSTS`] that are not wildcards.
+const INGRESS_NAMES: usize = 3;
 const ROUTE_KINDS: [&str; 5] = ["HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
 
 /// The objects of a cluster, by `Kind/namespace/name`.
@@ -70,6 +73,9 @@ impl Cluster {
     fn generate(&self, rng: &mut Rng, kind: &str, namespace: &str, name: &str, created: usize) -> Value {
         let (gateways, parents) = (self.of_kinds(&["Gateway"]), self.of_kinds(&["Gateway", "ListenerSet"]));
         match kind {
+            "Ingress" if rng.one_in(5) => {
+                shared_hosts::solver(namespace, name, created, INGRESS_HOSTS[rng.index(INGRESS_NAMES)])
+            }
             "Ingress" => fail_closed::ingress(rng, &INGRESS_HOSTS, namespace, name, created),
             "Policy" => gateway_api::tls_policy(rng, namespace, name, created),
             "RoutePolicy" => match self.pick(rng, &[&["Gateway", "ListenerSet"], &ROUTE_KINDS[..]].concat()) {
@@ -310,7 +316,7 @@ fn assert_fleets_are_separate(cluster: &Cluster, translation: &Translation) -> u
 #[test]
 fn the_engine_matches_the_full_translation() {
     let mut in_own_fleets = 0;
-    for seed in 0..testkit::scaled(8, 1_500) {
+    for seed in 0..testkit::scaled(14, 1_500) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let is_local = rng.one_in(3);
@@ -378,6 +384,10 @@ fn violation(before: &Response, after: &Response, shares_hosts: bool) -> Option<
     let was_free = before.owner.is_none()
         && (after.owner.is_some() || before.route.as_ref().is_none_or(|(_, is_default)| *is_default));
     if to == INTRUDER && (was_free || before.is_delegated || shares_hosts) {
+        return None;
+    }
+    // The first route for a delegated name takes it from a wildcard, and leaves its other requests to the Gateway.
+    if before.is_delegated && after.owner.as_deref() == Some(INTRUDER) && before.owner != after.owner {
         return None;
     }
     if before.outcome == Outcome::Denied {
@@ -461,6 +471,52 @@ fn breaking_refusing_capping_or_adding_never_admits_or_diverts_a_request() {
     }
     assert!(denied > 1_000 && forwarded > 1_000, "routes denied only {denied} and forwarded {forwarded} requests");
     assert!(ROUTE_KINDS[2..].iter().all(|kind| streams.get(*kind) > Some(&10)), "too few streams: {streams:?}");
+}
+
+#[test]
+fn a_solver_takes_only_its_token_from_routes_and_that_of_the_owner_is_always_answered() {
+    let (mut beside_routes, mut refused) = (0, 0);
+    for seed in 0..testkit::scaled(30, 2_000) {
+        let cluster = Cluster::random(&mut Rng::new(seed));
+        let mut engine = Engine::new(Settings::local(80, 443));
+        engine.apply(cluster.changes());
+        let proxy = Proxy::new(&engine.translation());
+        let mut before = Vec::from_iter(requests(&REQUEST_PATHS).map(|request| (request, proxy.send(request))));
+        before.retain(|(_, response)| response.route.as_ref().is_some_and(|(source, _)| source.kind != "Ingress"));
+
+        for row in engine.hosts().into_iter().filter(|row| row.port.is_none()) {
+            let Some(host) = row.host.filter(|host| !host.is_wildcard()) else { continue };
+            let Ok(owner) = row.owner else { continue };
+            let solvers =
+                [owner.as_str(), INTRUDER].map(|at| object(shared_hosts::solver(at, "solver", 9, host.as_str())));
+
+            for solver in solvers {
+                engine.apply(vec![Change::Put(solver.clone())]);
+                let context = format!("seed {seed}: {} for {host}\n{}", solver.id(), cluster.describe());
+                assert!(translate(engine.cluster()) == engine.translation(), "{context}");
+
+                let proxy = Proxy::new(&engine.translation());
+                let of_host = Vec::from_iter(before.iter().filter(|(request, _)| request.host == host.as_str()));
+                for (request, before) in &of_host {
+                    let after = proxy.send(*request);
+                    assert_eq!((&after.route, &after.outcome), (&before.route, &before.outcome), "{context}");
+                }
+
+                let token = proxy.send(Request { tls: false, host: host.as_str(), path: TOKEN_PATH, ca: None });
+                let answerer = token.route.map(|(source, _)| source);
+                if solver.key().namespace == INTRUDER {
+                    let is_intruder = answerer.is_some_and(|source| source.namespace == INTRUDER);
+                    assert!(!is_intruder || !matches!(token.outcome, Outcome::Forwarded(_)), "{context}");
+                    refused += 1;
+                } else if of_host.iter().any(|(request, _)| !request.tls) {
+                    assert!(answerer.is_some_and(|source| source.kind == "Ingress"), "{context}");
+                    beside_routes += 1;
+                }
+                engine.apply(vec![Change::Delete(solver.reference())]);
+            }
+        }
+    }
+    assert!(beside_routes > 5 && refused > 20, "{beside_routes}, {refused}");
 }
 
 /// Returns whether the objects alone would give another translation.

@@ -222,9 +222,13 @@ impl Engine {
             }
         });
         // The catch-all does not affect a host that only Ingresses claim, since they serve both default ports.
+        // A solver leaves those ports to a listener.
         let is_any = host.domain.is_any();
         let below = self.subdomains.below(host).filter(|key| {
-            !is_any || self.stages.gateway.claims.get(key).is_some() || self.stages.is_protected_host(key)
+            !is_any
+                || self.stages.gateway.claims.get(key).is_some()
+                || self.stages.is_protected_host(key)
+                || self.stages.claims.host(key).is_some_and(HostClaims::has_solver)
         });
         let fleet = is_any.then(|| Unit::FleetOutput(host.fleet.clone()));
         claimants.chain(below.cloned().map(Unit::host)).chain(fleet).collect()

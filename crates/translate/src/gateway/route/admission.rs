@@ -33,6 +33,12 @@ impl Route {
         Age::new(self.object.metadata().creation_timestamp, self.id.clone())
     }
 
+    /// Returns whether the route matches only ACME challenges.
+    pub(super) fn is_solver(&self) -> bool {
+        let rules = self.spec().map(RouteSpec::rules).unwrap_or_default();
+        !rules.is_empty() && rules.iter().all(solves_acme)
+    }
+
     /// Returns the budgets of the route's parents.
     pub(crate) fn budget_scopes(&self) -> BTreeSet<BudgetScope> {
         self.attachments.iter().filter_map(|attachment| attachment.fleet.as_ref()).map(BudgetScope::of).collect()
@@ -66,7 +72,7 @@ impl Route {
             hosts: hosts.into(),
             references: Box::default(),
             without_listeners: Some((self.attachments.len() * hostnames) as u64 * (cost::HOST + fragment)),
-            is_solver: !rules.is_empty() && rules.iter().all(solves_acme),
+            is_solver: self.is_solver(),
         };
 
         let namespace = &self.id.key().namespace;

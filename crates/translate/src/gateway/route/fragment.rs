@@ -2,7 +2,9 @@
 //! the changes of others.
 
 use config::limits::{BODY_BYTES_MAX, MATCHES_MAX};
-use config::{Body, Claims, Disabled, Envelope, FragmentBody, Match, PathMatch, Resource, ResourceId, RouteAction};
+use config::{
+    Body, Claims, Disabled, Envelope, FragmentBody, Match, OrderKey, PathMatch, Resource, ResourceId, RouteAction,
+};
 
 use super::matches::literal_prefix;
 use super::rule::Rules;
@@ -67,6 +69,12 @@ fn common_prefix(matches: &[Match]) -> Option<Match> {
     Some(Match { path, method: None, ..path_only(matches.iter().min_by_key(|one| &one.key)?) })
 }
 
+/// Returns a match of the same route that ranks below all others of its hostname.
+fn all_remaining_requests(sibling: &Match) -> Match {
+    let key = OrderKey { rank: vec![0], ..sibling.key.clone() };
+    Match { path: PathMatch::Prefix("/".to_owned()), method: None, headers: Vec::new(), query: Vec::new(), key }
+}
+
 /// The content of a fragment.
 pub(super) struct Content<'a> {
     pub(super) rules: &'a Rules,
@@ -89,6 +97,11 @@ pub(super) fn build(id: ResourceId, route: &ObjectId, mut claims: Claims, conten
         Extent::CommonPrefix => common_prefix(matches).into_iter().collect(),
     };
     claims.matches.iter_mut().for_each(|one| one.key.rank.insert(0, content.precedence));
+    // The missing matches are unknown, so no request may fall to the wider routes of another namespace.
+    if claims.closes_namespace && !claims.trusted.is_empty() {
+        claims.matches.extend(matches.first().map(all_remaining_requests));
+    }
+
     let origin = vec![route.reference()];
     let claims = Some(claims);
     match content.closed {

@@ -29,6 +29,7 @@ use crate::cluster::FleetName;
 use crate::model::{ConditionReason, Finding, HostKey};
 use crate::objects::{GatewayObject, NamespacedName, Object, ObjectId, ObjectKind, Tenancy};
 use crate::tenancy::port_claims::{Claim, ClaimKind, ClaimedBy, ListenerId, ListenerMode, PortEntry, RouteGroup};
+use crate::tenancy::port_owner::PortOwner;
 use crate::tenancy::required_policies;
 
 /// A route with a parent of this controller.
@@ -132,6 +133,16 @@ impl Route {
             policies.extend(attachment.sites.iter().flatten().flat_map(|site| self.required_on(&fleet.tenancy, site)));
         }
         policies
+    }
+
+    /// Returns the other namespaces whose wider routes get the requests that the route leaves on an exclusive hostname.
+    fn fallthrough_namespaces(&self, site: &Site, port: &PortOwner) -> BTreeSet<String> {
+        if site.mode.is_stream() {
+            return BTreeSet::new();
+        }
+
+        let namespaces = port.host_owner.iter().chain([&site.listener.gateway.namespace]);
+        namespaces.filter(|namespace| **namespace != self.id.key().namespace).map(ToString::to_string).collect()
     }
 
     fn required_on(&self, tenancy: &Tenancy, site: &Site) -> Vec<NamespacedName> {

@@ -73,6 +73,8 @@ struct Placement {
     variant: usize,
     precedence: u32,
     is_exclusive: bool,
+    /// See [`Claims::trusted`].
+    trusted: BTreeSet<String>,
     is_shared: bool,
 }
 
@@ -279,12 +281,15 @@ impl<'a> Builder<'a> {
                 match self.decide(attachment.fleet.as_ref(), site, domain, &field) {
                     Ok(Some((slot, closed, owner))) => {
                         let is_exclusive = owner.is_exclusive && *domain != site.host;
+                        let trusted =
+                            if is_exclusive { self.route.fallthrough_namespaces(site, owner) } else { BTreeSet::new() };
                         let closed = rejection.as_ref().map(|problem| problem.message.to_string()).or(closed);
                         let new = Placement {
                             closed,
                             variant,
                             precedence: *precedence,
                             is_exclusive,
+                            trusted,
                             is_shared: owner.is_shared,
                         };
                         // Merged Gateways may both admit the route.
@@ -358,6 +363,10 @@ impl<'a> Builder<'a> {
         };
         let taken =
             |why: String| Finding::new(ConditionReason::HostnameConflict, field, format!("{subject} is taken: {why}"));
+        let refused = |conflict: &Conflict| match conflict.solver_fix() {
+            Some(fix) if self.route.is_solver() => taken(format!("{conflict}; {fix}")),
+            _ => taken(format!("{conflict}; use {other}")),
+        };
         let own = &self.route.id;
         let namespace = &*own.key().namespace;
         match decision {
@@ -366,25 +375,25 @@ impl<'a> Builder<'a> {
                 Ok(None)
             }
             Decision::Lost(conflict @ Conflict::Older(winner))
-                if winner.kind() == ObjectKind::Ingress && winner.key().namespace == namespace =>
+                if winner.kind() == ObjectKind::Ingress
+                    && winner.key().namespace == namespace
+                    && !self.route.is_solver() =>
             {
                 Err(taken(format!("{conflict}; remove the host from the Ingress to move it to this route")))
             }
-            Decision::Lost(conflict) => Err(taken(format!("{conflict}; use {other}"))),
+            Decision::Lost(conflict) => Err(refused(conflict)),
             Decision::Isolated(by) => {
                 if let Some(winner) = owner.listener()
                     && ![namespace, site.listener.namespace()].contains(&winner.claim.namespace())
                 {
-                    return Err(taken(format!("{}; use {other}", Conflict::Older(winner.claim.source.clone()))));
+                    return Err(refused(&Conflict::Older(winner.claim.source.clone())));
                 }
                 let other = HostKey { domain: by.clone(), ..key.clone() }.describe();
                 let message = format!("{listener} gets no traffic for {}, because another has {other}", key.describe());
                 self.findings.push(Finding::note(Reason::HostConflict, field, message));
                 Ok(None)
             }
-            _ if !self.view.serves_routes(&key, slot.3, namespace) => {
-                Err(taken(format!("{}; use {other}", owner.refusal)))
-            }
+            _ if !self.view.serves_routes(&key, slot.3, namespace) => Err(refused(&owner.refusal)),
             // The route is accepted and counted, but only one gets traffic (GEP-2644, GEP-2645).
             _ if owner.stream_route.as_ref().is_some_and(|winner| winner != own) => {
                 let winner = owner.stream_route.as_ref().unwrap_or(own);
@@ -455,7 +464,7 @@ impl<'a> Builder<'a> {
                 host: host.clone(),
                 hostname,
                 exclusive,
-                trusted: Vec::new(),
+                trusted: placement.trusted.iter().cloned().collect(),
                 closes_namespace,
                 grpc,
                 matches: Vec::new(),

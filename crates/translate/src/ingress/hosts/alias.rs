@@ -68,6 +68,7 @@ pub(crate) fn decide(view: &dyn HostView, key: &HostKey) -> Option<AliasState> {
     let state = HostState {
         ports: existing.ports,
         lost_to: existing.lost_to.clone(),
+        solver_site: None,
         owner: claim.claimant.clone(),
         first: Some(claim.claimant.source.clone()),
         has_rule: false,

@@ -24,6 +24,7 @@ use crate::tenancy::owner::{Conflict, Ownership};
 use crate::tenancy::port_claims::ClaimKind;
 use crate::tenancy::port_owner::HostOwners;
 use crate::tenancy::reservation::Reservation;
+use crate::tenancy::solvers::SolverSite;
 
 /// Read access to hosts and the claims for them.
 pub(crate) trait HostView: FleetView {
@@ -39,8 +40,9 @@ pub(crate) trait HostView: FleetView {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HostState {
     pub(crate) ports: HostPorts,
-    /// Why a port is missing.
+    /// Why a port is missing, unless a solver has left it to a wider hostname.
     pub(crate) lost_to: Option<Box<Conflict>>,
+    solver_site: Option<Box<SolverSite>>,
     /// The oldest Ingress of the owning namespace, or any if `first` is `None`.
     pub(crate) owner: Claimant,
     /// The owning namespace's best Ingress, preferring a rule. If it has none, the host has no ports.
@@ -79,6 +81,16 @@ impl HostState {
         let shared = self.modes().reservations.as_ref();
         self.belongs_to(namespace)
             || (self.has_rule && shared.is_some_and(|shared| !shared.excluded.contains(namespace)))
+    }
+
+    /// Returns where an Ingress is served if it is a solver, and a listener has the HTTP port.
+    pub(crate) fn solver_site(&self, ingress: &NamespacedName) -> Option<&SolverSite> {
+        self.solver_site.as_deref().filter(|site| site.ingresses.contains(ingress))
+    }
+
+    /// Returns whether an Ingress may use the host.
+    pub(crate) fn admits_ingress(&self, ingress: &NamespacedName) -> bool {
+        self.admits(&ingress.namespace) || self.solver_site(ingress).is_some()
     }
 
     /// Returns the conflict of an Ingress that the host does not admit.
@@ -122,6 +134,7 @@ pub(crate) fn decide(
     key: &HostKey,
     ownership: &Ownership,
     owners: &HostOwners,
+    solver_site: Option<Box<SolverSite>>,
     is_allowed: &dyn Fn(&str) -> bool,
 ) -> Option<HostState> {
     let (claims, _) = view.claims(key)?;
@@ -129,6 +142,7 @@ pub(crate) fn decide(
         return Some(HostState {
             ports: HostPorts { http: None, https: None },
             lost_to: Some(Box::new(Conflict::of(ownership))),
+            solver_site,
             owner: claims.first()?.clone(),
             first: None,
             tls: None,
@@ -141,6 +155,7 @@ pub(crate) fn decide(
     let mut state = HostState {
         ports: HostPorts::of(*view.fleet(&key.fleet)?),
         lost_to: None,
+        solver_site,
         first: own.first().map(|claimant| claimant.source.clone()),
         tls: choose_tls(view, key, &owner.source.namespace, own),
         has_rule: own.has_rule(),
@@ -150,10 +165,13 @@ pub(crate) fn decide(
     };
 
     for port in state.ports.listeners() {
-        if let Some(winner) = owners.port(port).and_then(|port| port.winner.as_ref())
-            && winner.claim.kind != ClaimKind::Ingress
-        {
-            state.ports = state.ports.without(port);
+        let Some(decided) = owners.port(port) else { continue };
+        if decided.winner.as_ref().is_some_and(|winner| winner.claim.kind == ClaimKind::Ingress) {
+            continue;
+        }
+
+        state.ports = state.ports.without(port);
+        if let Some(winner) = &decided.winner {
             state.lost_to = Some(Box::new(Conflict::Older(winner.claim.source.clone())));
         }
     }

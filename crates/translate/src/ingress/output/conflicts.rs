@@ -30,11 +30,12 @@ struct PathConflict {
 impl Builder<'_> {
     pub(super) fn host_conflict(&mut self, key: &HostKey, host: &HostState, claim: &DomainClaim) {
         let conflict = host.conflict();
-        let fix = match conflict {
-            Conflict::Owned { .. } => "move this Ingress to that namespace",
-            _ => "ask the fleet owner to assign it",
-        };
-        let message = format!("{} is not served: {conflict}; use another host, or {fix}", key.describe());
+        let solver_fix = if self.parsed.is_solver { conflict.solver_fix() } else { None };
+        let fix = solver_fix.as_deref().unwrap_or(match conflict {
+            Conflict::Owned { .. } => "use another host, or move this Ingress to that namespace",
+            _ => "use another host, or ask the fleet owner to assign it",
+        });
+        let message = format!("{} is not served: {conflict}; {fix}", key.describe());
         if claim.weak {
             // The catch-all was claimed only implicitly, so the Ingress is still fully served.
             self.report(Finding::note(Reason::HostConflict, claim.field.to_string(), message));

@@ -11,6 +11,7 @@ use super::Builder;
 use super::conflicts::PlacedRoute;
 use super::host::ServedHost;
 use super::order::{self, RankContext, claimable};
+use super::solver;
 use crate::ingress::hosts::SIZE_MAX;
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
@@ -160,7 +161,7 @@ impl Builder<'_> {
         blocked.then(|| order::lookalike_placeholder(route, at))
     }
 
-    fn put(
+    pub(super) fn put(
         &mut self,
         site: ServedHost<'_>,
         matches: Vec<Match>,
@@ -171,7 +172,9 @@ impl Builder<'_> {
         let name = site.fragment_name(source.clone());
         let id = ResourceId { kind: Kind::Fragment, name: name.to_name() };
         let many = matches.len() >= LARGE_ROUTES;
-        let claims = Some(Claims { closes_namespace: self.parsed.closes_namespace, ..claims(site, matches) });
+        // A missing token opens nothing, so a solver need not close the routes beside it.
+        let closes_namespace = self.parsed.closes_namespace && site.solver_site.is_none();
+        let claims = Some(Claims { closes_namespace, ..claims(site, matches) });
         let mut origin: Vec<_> =
             std::mem::take(&mut self.canaries).into_iter().take(CANARIES_NAMED).chain([source]).collect();
         origin.sort();
@@ -231,6 +234,10 @@ fn rank_context<'a>(site: ServedHost<'_>, claimant: &'a Claimant) -> RankContext
 }
 
 fn claims(site: ServedHost<'_>, matches: Vec<Match>) -> Claims {
+    if let Some(solver_site) = site.solver_site {
+        return solver::claims(site, solver_site, matches);
+    }
+
     Claims {
         listeners: site.host.ports.listeners(),
         host: site.name.clone(),

@@ -7,6 +7,7 @@ use crate::ingress::hosts::{AliasKind, AliasState, HostState, NAMES_MAX, SIZE_MA
 use crate::ingress::parse::{DomainClaim, Field};
 use crate::model::{Finding, HostKey, Reason};
 use crate::tenancy::login_hosts::MissingAssignment;
+use crate::tenancy::solvers::SolverSite;
 
 /// A name under which the routes of a claim are served.
 #[derive(Clone, Copy)]
@@ -20,11 +21,17 @@ pub(super) struct ServedHost<'a> {
     pub(super) host: &'a HostState,
     /// Whether another namespace owns the host.
     pub(super) non_owner: bool,
+    /// Set if the Ingress is an ACME solver on the listener of a Gateway.
+    pub(super) solver_site: Option<&'a SolverSite>,
 }
 
 impl ServedHost<'_> {
     /// Returns the name of the fragment that an Ingress has here.
     pub(super) fn fragment_name(&self, source: ObjectRef) -> FragmentName {
+        if let Some(SolverSite { listener, .. }) = self.solver_site {
+            return FragmentName { source, domain: listener.hostname.clone(), variant: self.name.to_string() };
+        }
+
         let is_tls_host = self.key.domain.is_any() && !self.name.is_any();
         let variant = if is_tls_host { FragmentName::WITHOUT_HOST } else { "" };
         FragmentName { source, domain: self.name.clone(), variant: variant.to_owned() }
@@ -39,6 +46,12 @@ impl Builder<'_> {
         }
         let Some(host) = self.view.host(key) else { return };
         let non_owner = !host.belongs_to(&self.parsed.key.namespace);
+        let solver_site = host.solver_site(&self.parsed.key);
+        let site = ServedHost { key, claim, name: &key.domain, host, non_owner, solver_site };
+        if let Some(solver_site) = solver_site {
+            self.solver_fragment(site, solver_site);
+            return;
+        }
         if non_owner && (claim.weak || !host.admits(&self.parsed.key.namespace)) {
             self.host_conflict(key, host, claim);
             return;
@@ -54,7 +67,6 @@ impl Builder<'_> {
             }
             return;
         }
-        let site = ServedHost { key, claim, name: &key.domain, host, non_owner };
         let disabled = self.disabled(site);
         let placed = self.place_routes(site, disabled.is_none());
         self.require_host(site);
@@ -110,6 +122,10 @@ impl Builder<'_> {
     /// Reports the ports on which the Gateway API owns a host. Returns whether any port is left.
     fn holds_port(&mut self, key: &HostKey, host: &HostState, claim: &DomainClaim) -> bool {
         let Some(conflict) = &host.lost_to else { return true };
+        if host.ports.http.is_some() && self.parsed.answers_only_tokens(&key.domain, claim) {
+            return true;
+        }
+
         let lost = match (host.ports.http, host.ports.https) {
             (Some(_), _) => " over HTTPS",
             (_, Some(_)) => " over HTTP",

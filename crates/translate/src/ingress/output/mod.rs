@@ -10,6 +10,7 @@ mod fragment;
 mod host;
 mod modes;
 mod order;
+mod solver;
 mod verification;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Each route becomes matches whose order keys rank it among all routes of the host (ADR 0015).
 
 use config::limits::RANK_NUMBERS_MAX;
-use config::{Match, OrderKey, PathMatch};
+use config::{Match, Method, OrderKey, PathMatch};
 
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
@@ -128,6 +128,13 @@ fn keyed((path, rank): Ranked, claimant: &Claimant, number: u32) -> Match {
     let tie = (claimant.source.namespace.to_string(), claimant.source.name.to_string(), number);
     let key = OrderKey { rank, created: claimant.created, tie };
     Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }
+}
+
+/// Matches only the CA's request for a token (RFC 8555 section 8.3), before all routes of the Gateway API. Any other
+/// request stays with those routes and their access control.
+pub(crate) fn acme_token(route: &Route, claimant: &Claimant) -> Match {
+    let exact = keyed((PathMatch::Exact(route.path.to_string()), vec![u32::MAX]), claimant, route.number);
+    Match { method: Some(Method("GET".to_owned())), ..exact }
 }
 
 /// Converts a literal path for regex mode. It still matches every request that it matches outside that mode.

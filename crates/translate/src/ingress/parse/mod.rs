@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use compact_str::CompactString;
-use config::{ACME_CHALLENGE_PATH, Domain};
+use config::{ACME_CHALLENGE_PATH, Domain, is_challenge_path};
 
 use self::acme::AcmeHosts;
 pub(crate) use self::size::HOSTS_MAX;
@@ -140,6 +140,12 @@ impl Parsed {
     /// See [`crate::model::HostClaim::has_rule`].
     pub(crate) fn has_rule(&self, claim: &DomainClaim) -> bool {
         !self.is_solver && matches!(claim.field, Field::Host(_) | Field::DefaultBackend)
+    }
+
+    /// See [`crate::model::HostClaim::is_solver`]. HTTP-01 cannot validate a wildcard.
+    pub(crate) fn answers_only_tokens(&self, host: &Domain, claim: &DomainClaim) -> bool {
+        let is_token = |route: &Route| !route.merged && route.fault().is_none() && is_challenge_path(&route.path);
+        self.is_solver && !host.is_wildcard() && !claim.routes.is_empty() && claim.routes.iter().all(is_token)
     }
 
     pub(crate) fn hosts(&self) -> impl Iterator<Item = HostKey> {

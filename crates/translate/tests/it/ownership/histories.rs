@@ -10,6 +10,7 @@ use super::model::{self, Host, Namespace, Object, Spec, TCP_PORT, Table};
 use super::{RESERVED_SECONDS, ingress, restart_after, restart_at, settings, with};
 use crate::support::gateway_api::manifest;
 use crate::support::proxy::{Proxy, Request};
+use crate::support::shared_hosts::TOKEN_PATH;
 use crate::support::{object, shared_hosts};
 
 const NAMESPACES: [Namespace; 3] = ["a", "b", "c"];
@@ -25,6 +26,7 @@ fn to_manifest(Object { namespace, name, created, spec }: &Object) -> Value {
             let hosts: Vec<_> = hosts.iter().map(|host| if *host == "*" { "" } else { host }).collect();
             with(ingress(namespace, *created, &hosts), &["metadata", "name"], json!(name))
         }
+        Spec::Solver(host) => shared_hosts::solver(namespace, name, *created, host),
         Spec::Gateway(listeners) => {
             let listeners = listeners.iter().enumerate().map(|(at, (host, port))| {
                 let (protocol, hostname) = match (*host, port) {
@@ -38,9 +40,10 @@ fn to_manifest(Object { namespace, name, created, spec }: &Object) -> Value {
             let spec = json!({"gatewayClassName": "scalws", "listeners": Vec::from_iter(listeners)});
             manifest("Gateway", namespace, name, *created, spec)
         }
-        Spec::Route { gateway, hostname } => {
+        Spec::Route { gateway, hostname, prefix } => {
             let parents = json!([{"namespace": gateway.0, "name": gateway.1}]);
-            let spec = json!({"parentRefs": parents, "hostnames": Vec::from_iter(written(hostname)), "rules": [{}]});
+            let rules = json!([{"matches": [{"path": {"value": prefix}}]}]);
+            let spec = json!({"parentRefs": parents, "hostnames": Vec::from_iter(written(hostname)), "rules": rules});
             manifest("HTTPRoute", namespace, name, *created, spec)
         }
     }
@@ -51,6 +54,7 @@ fn random_spec(rng: &mut Rng, kind: char, objects: &[Object]) -> Spec {
     let host = |rng: &mut Rng, wildcards: &[Host]| *rng.pick(&[&NAMES[..], wildcards].concat());
     let of_gateway = ["**.x.io", "**.x.io", "**.b.x.io", "**.org", "*", "*"];
     match kind {
+        'i' if rng.one_in(4) => Spec::Solver(host(rng, &[])),
         'i' => Spec::Ingress((0..=rng.index(2)).map(|_| host(rng, &["*.x.io", "*"])).collect()),
         'g' => {
             let listener = |rng: &mut Rng| {
@@ -62,7 +66,7 @@ fn random_spec(rng: &mut Rng, kind: char, objects: &[Object]) -> Spec {
             let gateways = objects.iter().filter(|one| matches!(one.spec, Spec::Gateway(_)));
             let gateways: Vec<_> = gateways.map(|one| (one.namespace, one.name.clone())).collect();
             let gateway = if gateways.is_empty() { ("a", "none".to_owned()) } else { rng.pick(&gateways).clone() };
-            Spec::Route { gateway, hostname: host(rng, &of_gateway) }
+            Spec::Route { gateway, hostname: host(rng, &of_gateway), prefix: if rng.one_in(2) { "/" } else { "/app" } }
         }
     }
 }
@@ -155,18 +159,22 @@ fn translation_agrees_with_the_model() {
 
             let proxy = Proxy::new(&engine.translation());
             for host in NAMES.into_iter().filter(|name| owners.contains_key(name)) {
-                for tls in [false, true] {
-                    let Some((route, _)) = proxy.send(Request { tls, host, path: "/", ca: None }).route else {
+                // A request for `/` falls through the routes for `/app`.
+                for (tls, path) in [(false, "/app"), (true, "/app"), (false, "/"), (true, "/"), (false, TOKEN_PATH)] {
+                    let Some((route, _)) = proxy.send(Request { tls, host, path, ca: None }).route else {
                         continue;
                     };
                     let recipients = model::recipients(&owners, &objects, host);
-                    assert!(recipients.contains(&*route.namespace), "{host} reaches {route}, TLS: {tls}, {context}");
+                    assert!(
+                        recipients.contains(&*route.namespace),
+                        "{host}{path} reaches {route}, TLS: {tls}, {context}"
+                    );
                     *(if route.namespace == owners[host] { &mut to_owner } else { &mut to_non_owner }) += 1;
                 }
             }
         }
     }
-    assert!(against_age > 200 && to_owner > 2_000 && to_non_owner > 100, "{against_age}, {to_owner}, {to_non_owner}");
+    assert!(against_age > 200 && to_owner > 4_000 && to_non_owner > 200, "{against_age}, {to_owner}, {to_non_owner}");
 }
 
 /// Deletes an object, or creates a deleted one again.
@@ -222,7 +230,7 @@ fn no_history_hands_over_a_reserved_host_or_lets_another_namespace_answer_a_logi
             let proxy = Proxy::new(&engine.translation());
             for host in NAMES {
                 let context = format!("{host}, seed {seed}, step {now}, time {time}: {history:?}\n{objects:#?}");
-                let route = proxy.send(Request { tls: false, host, path: "/", ca: None }).route;
+                let route = proxy.send(Request { tls: false, host, path: "/app", ca: None }).route;
                 if let Some((last, Some(released))) = history.get(host)
                     && time < released + RESERVED_SECONDS
                 {
@@ -232,7 +240,7 @@ fn no_history_hands_over_a_reserved_host_or_lets_another_namespace_answer_a_logi
                     reserved += 1;
                 }
                 for sender in NAMESPACES {
-                    let answerer = proxy.answerer(sender, host, "/");
+                    let answerer = proxy.answerer(sender, host, "/app");
                     assert!(answerer.iter().all(|namespace| namespace == sender), "{sender}: {answerer:?}, {context}");
                     answered += usize::from(answerer.is_some());
                     denied += usize::from(answerer.is_none() && route.is_some());

@@ -6,6 +6,8 @@ mod model;
 mod paths;
 mod reservations;
 mod settings;
+mod shared_gateway;
+mod solvers;
 
 use serde_json::{Value, json};
 use translate::{Change, Engine, KeptCertificates, OwnerTable, Settings, Translation, translate};

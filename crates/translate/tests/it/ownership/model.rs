@@ -22,11 +22,14 @@ pub(super) struct Object {
 #[derive(Clone, Debug)]
 pub(super) enum Spec {
     Ingress(Vec<Host>),
+    /// An Ingress that only answers an ACME token.
+    Solver(Host),
     /// The hostnames and ports of the listeners, which admit all namespaces.
     Gateway(Vec<(Host, u16)>),
     Route {
         gateway: (Namespace, String),
         hostname: Host,
+        prefix: &'static str,
     },
 }
 
@@ -55,8 +58,9 @@ fn claims(objects: &[Object]) -> Vec<Claim> {
         let own = |host| Claim { age: (*created, false, *created), host, namespace, grants: namespace };
         match spec {
             Spec::Ingress(hosts) => all.extend(hosts.iter().copied().map(own)),
+            Spec::Solver(host) => all.push(own(host)),
             Spec::Gateway(listeners) => all.extend(listeners.iter().map(|(host, _)| own(host))),
-            Spec::Route { gateway, hostname } => {
+            Spec::Route { gateway, hostname, .. } => {
                 let parent = objects.iter().find(|one| (one.namespace, &one.name) == (gateway.0, &gateway.1));
                 let Some(Object { spec: Spec::Gateway(listeners), created: since, .. }) = parent else { continue };
                 let age = (*created.max(since), true, *created);
@@ -122,10 +126,22 @@ pub(super) fn step(
 }
 
 /// Returns the namespaces that may get the requests for an owned name: those that its owner grants it, or a wildcard
-/// above it.
+/// above it, and the Gateways on which those have a route with a hostname for it.
 pub(super) fn recipients(owners: &Table, objects: &[Object], name: Host) -> BTreeSet<Namespace> {
     let owner = owners[name];
     let is_own = |host: Host| host != "*" && covers(host, name) && owners.get(host) == Some(&owner);
     let claims = claims(objects).into_iter().filter(|claim| claim.namespace == owner && is_own(claim.host));
-    claims.map(|claim| claim.grants).chain([owner]).collect()
+    let granted: BTreeSet<_> = claims.map(|claim| claim.grants).chain([owner]).collect();
+
+    let mut recipients = granted.clone();
+    for Object { namespace, spec, .. } in objects {
+        if let Spec::Route { gateway, hostname, .. } = spec
+            && granted.contains(namespace)
+            && *hostname != "*"
+            && covers(hostname, name)
+        {
+            recipients.insert(gateway.0);
+        }
+    }
+    recipients
 }

@@ -145,6 +145,13 @@ impl Proxy {
         Response { outcome, owner, is_delegated, route: found.map(|(route, _)| route) }
     }
 
+    /// Returns the namespace of the route that matches a plain HTTP request with any method.
+    pub(crate) fn namespace_of(&self, method: &str, name: &str, path: &str) -> Option<String> {
+        let table = self.router.find_host(ListenerName::tcp(80), name)?;
+        let found = table.route(method, path, &http::HeaderMap::new(), None, &Default::default()).ok()??;
+        Some(found.fragment.payload().source.namespace.clone())
+    }
+
     /// Whether the route of a request returns 503 even to a client that passes access control.
     pub(crate) fn is_closed(&self, request: Request<'_>) -> bool {
         let Some(table) = self.router.find_host(request.listener(), request.host) else { return false };

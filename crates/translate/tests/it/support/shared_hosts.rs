@@ -29,6 +29,18 @@ const ANNOTATIONS: [(&str, &str); 19] = [
     ("canary-weight", "10"),
 ];
 
+pub(crate) const TOKEN_PATH: &str = "/.well-known/acme-challenge/Tok_en-1";
+
+/// Returns an Ingress like those of cert-manager's HTTP-01 solver.
+pub(crate) fn solver(namespace: &str, name: &str, created: usize, host: &str) -> Value {
+    let backend = json!({"service": {"name": "o0", "port": {"number": 80}}});
+    let path = json!({"path": TOKEN_PATH, "pathType": "ImplementationSpecific", "backend": backend});
+    let spec = json!({"ingressClassName": "nginx", "rules": [{"host": host, "http": {"paths": [path]}}]});
+    let mut ingress = super::gateway_api::manifest("Ingress", namespace, name, created, spec);
+    ingress["apiVersion"] = json!("networking.k8s.io/v1");
+    ingress
+}
+
 /// The default fleet with this tenancy.
 pub(crate) fn fleet(tenancy: &Value) -> Value {
     json!({

@@ -1,0 +1,75 @@
+//! An Ingress that only answers ACME tokens takes no port from the Gateway API (ADR 0015).
+//!
+//! Where a listener gets the requests for a name, such a solver adds its tokens to that listener instead.
+
+use std::collections::BTreeSet;
+
+use config::{Domain, ListenerName};
+
+use super::claims::HostClaims;
+use super::port_owner::{Contest, Fallback, PortOwner};
+use crate::collections::SmallSet;
+use crate::objects::NamespacedName;
+
+/// The listener that gets the requests for a name on one port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ServingListener {
+    pub(crate) hostname: Domain,
+    /// The namespaces that the routes of a wildcard restrict the requests to. Empty if there is no such restriction.
+    /// The proxy applies only that of the most specific hostname, so a fragment for the name must repeat it.
+    pub(crate) exclusive_to: Vec<String>,
+}
+
+/// Where the solver Ingresses of a name are served, if a listener has its HTTP port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SolverSite {
+    pub(crate) port: ListenerName,
+    pub(crate) listener: ServingListener,
+    /// The solvers that are served there.
+    pub(crate) ingresses: SmallSet<NamespacedName>,
+}
+
+impl Contest<'_> {
+    /// Returns whether the Gateway API gets the requests for the host.
+    pub(crate) fn is_served_by_listener(&self) -> bool {
+        let (decided, _) = self.decide();
+        self.serving_listener(&decided).is_some()
+    }
+
+    /// Returns where the solvers among `claims` are served. `served` are the namespaces that have routes on `port`.
+    pub(crate) fn solver_site(
+        &self,
+        port: ListenerName,
+        decided: &PortOwner,
+        served: &BTreeSet<&str>,
+        claims: &HostClaims,
+    ) -> Option<SolverSite> {
+        let listener = self.serving_listener(decided)?;
+
+        // Whoever answers a token can get a certificate. These namespaces could answer it with a route too.
+        let mut ingresses = SmallSet::default();
+        for solver in claims.solvers() {
+            let namespace = &*solver.source.namespace;
+            let has_grant = self.grants.is_trusted(namespace) || served.contains(namespace);
+            if has_grant && (self.grants.is_allowed)(namespace) {
+                ingresses.insert(solver.source.clone(), ());
+            }
+        }
+        Some(SolverSite { port, listener, ingresses })
+    }
+
+    /// Returns `None` if an Ingress or nothing gets the requests.
+    fn serving_listener(&self, decided: &PortOwner) -> Option<ServingListener> {
+        if let Some(winner) = &decided.winner {
+            return Some(ServingListener { hostname: winner.listener_host.clone()?, exclusive_to: Vec::new() });
+        }
+        if let Some(fallback) = &decided.fallback {
+            let Fallback::TrustedRoutes(hostname) = fallback else { return None };
+            return Some(ServingListener { hostname: hostname.clone(), exclusive_to: Vec::new() });
+        }
+
+        let wider = self.wider.iter().find(|wider| wider.port.winner.is_some() || wider.port.fallback.is_some())?;
+        let hostname = wider.port.winner.as_ref()?.listener_host.clone()?;
+        Some(ServingListener { hostname, exclusive_to: wider.port.exclusive_to.clone() })
+    }
+}
