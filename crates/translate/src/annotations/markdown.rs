@@ -36,9 +36,9 @@ pub fn reference_markdown() -> String {
         write_unsupported(&mut out, group.entries);
     }
     out.push_str(
-        "\n## Grammar\n\nEnumerated values are case-insensitive, and only SIZE and TIMES take a unit. Control \
-         characters are not allowed,\nexcept that a comma-separated list may have a line feed or tab before or after \
-         a comma. A carriage return makes it invalid.\n\n",
+        "\n## Grammar\n\nEnumerated values are case-insensitive, and only SIZE and TIMES take a unit. Whitespace \
+         around a value or an entry of a list\nis ignored, including line endings and no-break spaces, so a list may span \
+         lines. A BOOL or INT must have no whitespace.\nOther control characters make a value invalid.\n\n",
     );
     out.push_str("| class | allowed | example |\n|---|---|---|\n");
     let classes = entries().filter_map(|entry| entry.class).filter(|class| !is_spelled_out(class.name));

@@ -56,7 +56,7 @@ impl<'a> Reader<'a> {
     /// Returns the raw value. An empty value counts as absent, unless that would turn off access control.
     fn text(&self, entry: &Entry) -> Option<&'a str> {
         let guards = matches!(entry.treatment, Treatment::Supported(OnInvalid::Guard));
-        self.all.get(entry.name).copied().filter(|text| guards || !text.trim_ascii().is_empty())
+        self.all.get(entry.name).copied().filter(|text| guards || !text.trim().is_empty())
     }
 
     /// Parses an annotation. Returns `None` if it is absent or invalid, and reports the latter.

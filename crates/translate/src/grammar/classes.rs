@@ -141,18 +141,14 @@ fn one_of<T, const N: usize>(text: &str, words: [(&str, T); N]) -> Read<T> {
     words.into_iter().find(|(word, _)| word.eq_ignore_ascii_case(text)).map(|(_, value)| value).ok_or(Invalid::Syntax)
 }
 
-/// Trims the whitespace that a YAML block scalar leaves around a value.
-fn trimmed(text: &str) -> &str {
-    text.trim_matches([' ', '\t', '\n'])
-}
-
 fn bounded(text: &str, bytes_max: usize) -> Read<&str> {
     if text.len() > bytes_max { Err(Invalid::Reason(format!("longer than {bytes_max} bytes"))) } else { Ok(text) }
 }
 
-/// Accepts one non-empty line of bounded length without control characters (CVE-2024-7646).
+/// Accepts one non-empty line of bounded length without control characters (CVE-2024-7646). Like ingress-nginx, trims
+/// all Unicode whitespace, such as the line ending of a block scalar or of a Windows file.
 pub(crate) fn line(text: &str) -> Read<&str> {
-    let text = trimmed(bounded(text, VALUE_BYTES_MAX)?);
+    let text = bounded(text, VALUE_BYTES_MAX)?.trim();
     if text.contains(char::is_control) {
         return Err(Invalid::Reason("contains a control character".to_owned()));
     }
@@ -161,7 +157,7 @@ pub(crate) fn line(text: &str) -> Read<&str> {
 
 /// Parses a non-empty list. One invalid entry fails it, because a partial list has a different meaning.
 fn entries<T>(text: &str, read: impl Fn(&str) -> Read<T>) -> Read<Vec<T>> {
-    let texts = text.split(',').map(trimmed).filter(|one| !one.is_empty());
+    let texts = text.split(',').map(str::trim).filter(|one| !one.is_empty());
     let values = texts.map(|one| read(one).map_err(|_| Invalid::Entry(one.to_owned())));
     values.collect::<Read<Vec<T>>>().and_then(|values| only(!values.is_empty(), values))
 }
@@ -195,7 +191,7 @@ fn size(text: &str) -> Read<u64> {
 
 /// Parses the arguments of nginx's `proxy_cache_valid` into statuses, each with its time in milliseconds.
 fn lifetimes(text: &str) -> Read<Vec<(u16, u64)>> {
-    let words: Vec<_> = line(text)?.split_ascii_whitespace().collect();
+    let words: Vec<_> = text.split_whitespace().collect();
     let first_time = words.iter().position(|word| !word.bytes().all(|byte| byte.is_ascii_digit()));
     let (statuses, times) = words.split_at(first_time.ok_or(Invalid::Syntax)?);
 
@@ -251,7 +247,7 @@ fn header(text: &str) -> Read<String> {
 /// Validates a list and joins it into one line, to be sent as a header value.
 fn tokens(text: &str) -> Read<String> {
     list(text, |one| if one == "*" { Ok(()) } else { token(one).map(drop) })?;
-    Ok(text.split_ascii_whitespace().collect::<Vec<_>>().join(" "))
+    Ok(text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 /// Accepts a lowercase DNS label (RFC 1123 section 2.1), the format of Service and namespace names.
@@ -315,7 +311,7 @@ fn regex(text: &str) -> Read<String> {
 /// TLS 1.0 and 1.1 may be listed but are never negotiated (RFC 8996).
 fn versions(text: &str) -> Read<TlsVersions> {
     let minor = |word: &str| one_of(word, [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)]);
-    let named = list(&line(text)?.replace(' ', ","), minor)?;
+    let named = list(&text.replace(char::is_whitespace, ","), minor)?;
     match (named.contains(&2), named.contains(&3)) {
         (true, true) => Ok(TlsVersions::Both),
         (true, false) => Ok(TlsVersions::Tls12),
@@ -327,7 +323,7 @@ fn conditions(text: &str) -> Read<Retry> {
     let never = Retry { on_error: false, on_timeout: false, ..Retry::default() };
     let mut retry = never.clone();
     let mut off = false;
-    for word in line(text)?.split_ascii_whitespace() {
+    for word in bounded(text, VALUE_BYTES_MAX)?.split_whitespace() {
         match word {
             "off" => off = true,
             "error" | "invalid_header" => retry.on_error = true,

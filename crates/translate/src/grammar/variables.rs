@@ -155,7 +155,7 @@ pub(crate) fn header_template(text: &str) -> Read<Template> {
 /// Parses a header value with variables, in which `$$` is a dollar sign. It may be empty.
 pub(crate) fn escaped_header_template(text: &str) -> Read<Template> {
     let mut out = Template::default();
-    let text = if text.trim_ascii().is_empty() { "" } else { line(text)? };
+    let text = if text.trim().is_empty() { "" } else { line(text)? };
     for (at, part) in text.split("$$").enumerate() {
         out.push(Piece::Text(if at == 0 { "" } else { "$" }.to_owned()));
         pieces(part, variable)?.0.into_iter().for_each(|piece| out.push(piece));

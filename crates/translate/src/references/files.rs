@@ -139,6 +139,8 @@ fn oidc_credentials(client_secret: &[u8], cookie_key: Option<&[u8]>) -> Result<B
 
 /// Parses lines of `user:hash[:comment]`.
 fn htpasswd(bytes: &[u8]) -> Result<Users, String> {
+    // A byte order mark would become part of the first name. The rest stays bytes, because names have no set encoding.
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     let lines = bytes.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     let entries = lines.filter(|line| !line.is_empty() && !line.starts_with(b"#")).map(|line| {
         let mut parts = line.split(|byte| *byte == b':');

@@ -4,6 +4,10 @@ ingresses:
 - {name: demo/a, annotations: {auth-type: basic, auth-secret: users, auth-realm: Staff}, rules: [h.x.io /a Prefix web:80]}
 - {name: demo/open, rules: [h.x.io / Prefix web:80]}
 stories:
+  a byte order mark is not part of the first name:
+    secrets: {demo/users: {auth: "\uFEFFann:{SHA}piGucRdTwGb7+i3S1svNik60+fw=\r\n"}}
+    expect:
+      users: ["ann:{SHA}piGucRdTwGb7+i3S1svNik60+fw=\n"]
   only users and hashes leave the Secret, and other Ingresses stay public:
     secrets: {demo/users: {auth: "# staff\r\nann:{SHA}piGucRdTwGb7+i3S1svNik60+fw=:Ann\r\n\n", password: open-sesame}}
     expect:

@@ -51,6 +51,28 @@ fn a_good_value_changes_the_configuration_of_its_ingress_alone() {
 }
 
 #[test]
+fn line_endings_and_no_break_spaces_around_values_and_list_entries_are_ignored() {
+    let mut fixture = Fixture::permissive();
+    for (entry, _) in supported() {
+        let separator = match entry.class.unwrap().name {
+            "BOOL" | "INT" => continue,
+            "CIDR" | "HDRS" | "CODES" | "HOSTS" | "ORIGINS" | "TIMES" | "LIST" => ",",
+            "WORDS" | "VERSIONS" => " ",
+            _ => "",
+        };
+        // A list of CORS names is sent as it is written, so both forms have one space after each comma.
+        let entries = if separator.is_empty() { vec![good(entry)] } else { vec![good(entry); 2] };
+        let plain = fixture.with(&set(entry, &entries.join(&format!("{separator} "))));
+        for space in ["\r\n", "\u{a0}"] {
+            let value = format!("{space}{}{space}", entries.join(&format!("{separator}{space}")));
+            let outcome = fixture.with(&set(entry, &value));
+            assert_eq!(outcome.config, plain.config, "{}: {value:?}", entry.name);
+            assert_eq!(outcome.draft.served, Served::Full, "{}: {value:?}", entry.name);
+        }
+    }
+}
+
+#[test]
 fn documented_defaults_are_correct() {
     let mut fixture = Fixture::permissive();
     for (entry, _) in supported().filter(|(entry, _)| !entry.default.is_empty()) {
