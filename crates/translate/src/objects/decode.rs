@@ -8,6 +8,8 @@ use serde_json::Value;
 use zeroize::Zeroize;
 
 use super::gateway::RawObject;
+use super::nulls::{fill_in_nulls, remove_nulls};
+use super::type_error::{self, TypeError};
 use super::validate::{self, Fault};
 use super::{
     BadSetting, DecodedRoutePolicy, FleetTemplate, GatewayObject, GatewayObjectSpec, NamespacedName, Object,
@@ -85,6 +87,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     let name = prepare_metadata(&mut value, kind.is_namespaced());
     let fail = |fault| fail(&format!("{kind}/{name}"), fault);
     validate::metadata(kind, &name).map_err(fail)?;
+    fill_in_nulls(&mut value);
     let decoded = match kind {
         ObjectKind::Ingress => typed(value).map(Object::Ingress),
         ObjectKind::IngressClass => typed(value).map(Object::IngressClass),
@@ -95,10 +98,12 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
         ObjectKind::Namespace => typed(value).map(Object::Namespace),
         ObjectKind::ProxyFleet => {
             let bad_settings = bad_settings(&mut value);
+            remove_nulls(&mut value);
             typed(value).map(|fleet| Object::ProxyFleet(Box::new(ProxyFleet { bad_settings, ..fleet })))
         }
         ObjectKind::ProxyFleetTemplate => {
             let bad_settings = bad_settings(&mut value);
+            remove_nulls(&mut value);
             typed(value).map(|template| Object::FleetTemplate(FleetTemplate { bad_settings, ..template }))
         }
         ObjectKind::RoutePolicy => route_policy(value),
@@ -150,16 +155,7 @@ fn prepare_metadata(value: &mut Value, namespaced: bool) -> NamespacedName {
 }
 
 fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {
-    serde_path_to_error::deserialize(&value).map_err(|error| {
-        let path = error.path().to_string();
-        let at = path.replace('[', ".").replace(']', "");
-        let seen = at.split('.').filter(|p| !p.is_empty()).try_fold(&value, |v, key| match v {
-            Value::Array(list) => key.parse::<usize>().ok().and_then(|i| list.get(i)),
-            other => other.get(key),
-        });
-        let shown = seen.map_or_else(|| "not set".to_owned(), Value::to_string);
-        (path, shown, error.into_inner().to_string())
-    })
+    type_error::deserialize(&value).map_err(|error| (error.field, error.value, error.why))
 }
 
 /// Tolerates invalid settings, because failing would remove the fleet or keep an older, more permissive version.
@@ -169,7 +165,10 @@ fn bad_settings(value: &mut Value) -> Box<[BadSetting]> {
     bad.into()
 }
 
-fn gateway<S: DeserializeOwned>(value: Value, wrap: fn(S) -> GatewayObjectSpec) -> Result<Object, Fault> {
+fn gateway<S: DeserializeOwned>(mut value: Value, wrap: fn(S) -> GatewayObjectSpec) -> Result<Object, Fault> {
+    if let Some(spec) = value.get_mut("spec") {
+        remove_nulls(spec);
+    }
     typed::<RawObject<S>>(value).map(|whole| Object::Gateway(whole.object(wrap)))
 }
 
@@ -192,28 +191,20 @@ fn route_policy(mut value: Value) -> Result<Object, Fault> {
     });
     let only_targets = RoutePolicySpec { target_refs: targets.collect(), ..RoutePolicySpec::default() };
     let wrap = |spec, fault| GatewayObjectSpec::RoutePolicy(Box::new(DecodedRoutePolicy { spec, bytes, fault }));
-    let fault = match (bytes <= DecodedRoutePolicy::BYTES_MAX).then(|| typed::<RawObject<RoutePolicySpec>>(value)) {
-        Some(Ok(whole)) => return Ok(Object::Gateway(whole.object(|spec| wrap(spec, None)))),
-        // The start of serde's message quotes the value, which may be a credential.
-        Some(Err((field, _, why))) => Some((
-            if field == "." { "spec".to_owned() } else { shown(&field, 600) },
-            why.rsplit_once(", expected ").map_or(why.clone(), |(_, expected)| format!("expected {expected}")),
-        )),
-        None => None,
-    };
+    let mut fault = None;
+    if bytes <= DecodedRoutePolicy::BYTES_MAX {
+        match type_error::deserialize::<RawObject<RoutePolicySpec>>(&value) {
+            Ok(whole) => return Ok(Object::Gateway(whole.object(|spec| wrap(spec, None)))),
+            Err(error) => fault = Some(policy_fault(error)),
+        }
+    }
     Ok(Object::Gateway(GatewayObject { metadata, spec: wrap(only_targets, fault), unknown: Box::default() }))
 }
 
-/// Removes the fields that are null, as the API server does.
-fn remove_nulls(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            fields.retain(|_, field| !field.is_null());
-            fields.values_mut().for_each(remove_nulls);
-        }
-        Value::Array(entries) => entries.iter_mut().for_each(remove_nulls),
-        _ => {}
-    }
+/// Returns the field and the message for the status of a policy, which others than its owner can read.
+fn policy_fault(TypeError { field, value, may_be_credential, why }: TypeError) -> (String, String) {
+    let message = if may_be_credential { why } else { format!("{}: {why}", shown(&value, 200)) };
+    (shown(&field, 600), message)
 }
 
 /// Decodes a Secret without serde, so that values are zeroized and never appear in errors.
@@ -225,13 +216,17 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
         let values = match value.get_mut(field).map(Value::take) {
             None | Some(Value::Null) => continue,
             Some(Value::Object(values)) => values,
-            Some(_) => return Err((field.to_owned(), hidden(), "must be a map of strings".to_owned())),
+            Some(_) => {
+                return Err((field.to_owned(), hidden(), "expected a mapping of `name: value` lines".to_owned()));
+            }
         };
         for (key, entry) in values {
             let mut text = match entry {
                 Value::String(text) => text,
                 Value::Null => String::new(),
-                _ => return Err((format!("{field}.{key}"), hidden(), "must be a string".to_owned())),
+                _ => {
+                    return Err((format!("{field}.{key}"), hidden(), "expected a string; put it in quotes".to_owned()));
+                }
             };
             let bytes = if encoded {
                 // The API server accepts line breaks in base64.
@@ -239,7 +234,8 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
                 let bytes = base64::engine::general_purpose::STANDARD.decode(&joined);
                 joined.zeroize();
                 text.zeroize();
-                bytes.map_err(|_| (format!("{field}.{key}"), hidden(), "must be base64".to_owned()))?
+                let why = "must be base64; put plain text in stringData";
+                bytes.map_err(|_| (format!("{field}.{key}"), hidden(), why.to_owned()))?
             } else {
                 text.into_bytes()
             };
@@ -252,6 +248,8 @@ fn secret(mut value: Value) -> Result<Secret, Fault> {
     };
     let data: BTreeMap<_, _> = data.into_iter().filter(read).collect();
     let metadata: Value = value.get_mut("metadata").map(Value::take).unwrap_or_default();
-    let metadata: ObjectMeta = typed(metadata).map_err(|(f, v, w)| (format!("metadata.{f}"), v, w))?;
+    // Wrong indentation can move the data into the metadata.
+    let metadata: ObjectMeta =
+        typed(metadata).map_err(|(field, _, why)| (format!("metadata.{field}"), hidden(), why))?;
     Ok(Secret { metadata, other_values: all - data.len(), data, dropped_bytes: None })
 }

@@ -198,7 +198,7 @@ where
 
 fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     let Some(text) = Option::<String>::deserialize(deserializer)? else { return Ok(NO_TIME) };
-    parse_timestamp(&text).ok_or_else(|| serde::de::Error::custom("not an RFC 3339 timestamp"))
+    parse_timestamp(&text).ok_or_else(|| serde::de::Error::custom("expected a time such as 2026-01-31T12:00:00Z"))
 }
 
 /// Parses an RFC 3339 timestamp into Unix seconds. Fractions are truncated and a leap second is clamped.

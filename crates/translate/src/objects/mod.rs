@@ -10,6 +10,7 @@ mod kind;
 mod label_selector;
 mod listener_settings;
 mod meta;
+mod nulls;
 mod policy_external_auth;
 mod policy_forwarding;
 mod policy_jwt;
@@ -25,6 +26,7 @@ mod settings_reference;
 mod settings_schema;
 mod size;
 mod stand_in;
+mod type_error;
 mod validate;
 
 use std::fmt;

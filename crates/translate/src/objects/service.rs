@@ -140,7 +140,7 @@ fn transport(protocol: &str) -> Option<Transport> {
 
 /// A number or a name.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "expected the number or the name of a port")]
 pub enum IntOrString {
     /// A number.
     Int(i32),

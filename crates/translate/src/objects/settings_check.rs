@@ -195,6 +195,7 @@ fn check_type(value: &Value, schema: &Value) -> Result<(), String> {
     let count = |length: usize| u64::try_from(length).ok();
     match (schema["type"].as_str().unwrap_or_default(), value) {
         ("boolean", Value::Bool(_)) => Ok(()),
+        ("integer", Value::Number(number)) if !number.is_f64() => within(number.as_u64(), "minimum", "maximum", ""),
         ("integer", _) => within(value.as_u64(), "minimum", "maximum", ", an integer without a unit or quotes"),
         ("string", Value::String(text)) => {
             within(count(text.chars().count()), "minLength", "maxLength", " characters long")
@@ -203,6 +204,10 @@ fn check_type(value: &Value, schema: &Value) -> Result<(), String> {
         ("object", Value::Object(fields)) => {
             within(count(fields.len()), "minProperties", "maxProperties", " entries long")
         }
+        ("boolean", _) => Err("must be true or false, without quotes".to_owned()),
+        ("string", Value::Bool(_) | Value::Number(_)) => Err("must be a string; put it in quotes".to_owned()),
+        ("array", _) => Err("must be a list; start each entry with a dash".to_owned()),
+        ("object", _) => Err("must be a mapping of `name: value` lines".to_owned()),
         (wanted, _) => Err(format!("must be of type {wanted}")),
     }
 }

@@ -1,6 +1,7 @@
 //! Decoding accepts and rejects the same objects as the API server.
 
 use serde_json::{Value, json};
+use translate::objects::GatewayObjectSpec;
 use translate::{DecodeError, Object};
 
 fn ingress(spec: Value) -> Value {
@@ -47,7 +48,7 @@ fn errors_name_their_field() {
         (path(json!({"path": "/", "backend": web()})), "spec.rules[0].http.paths[0].pathType"),
         (path(json!({"path": "x", "pathType": "Prefix", "backend": web()})), "spec.rules[0].http.paths[0].path"),
         (path(json!({"path": "/a/../b", "pathType": "Exact", "backend": web()})), "spec.rules[0].http.paths[0].path"),
-        (path(json!({"path": "/", "pathType": "Prefix"})), "spec.rules[0].http.paths[0]"),
+        (path(json!({"path": "/", "pathType": "Prefix"})), "spec.rules[0].http.paths[0].backend"),
         (path(json!({"path": "/", "pathType": "Prefix", "backend": {}})), "spec.rules[0].http.paths[0].backend"),
         (
             path(
@@ -90,6 +91,105 @@ fn errors_name_their_field() {
     }
 }
 
+fn route(spec: Value) -> Value {
+    json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": {"name": "r"}, "spec": spec})
+}
+
+fn annotated(value: Value) -> Value {
+    let mut object = ingress(json!({"rules": [{}]}));
+    object["metadata"]["annotations"] = json!({"example.com/buffering": value});
+    object
+}
+
+#[test]
+fn a_type_error_names_the_field_the_value_and_what_to_write() {
+    let port = |port: Value| ingress(json!({"defaultBackend": {"service": {"name": "web", "port": port}}}));
+    let slice = |address_type: Value| {
+        json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": {"name": "e"},
+            "addressType": address_type})
+    };
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"},
+        "spec": {"ports": [{"port": 80, "targetPort": true}]}});
+    for (object, expected) in [
+        (annotated(json!(true)), "annotations.example.com/buffering: true: expected a string; put it in quotes, "),
+        (annotated(json!(10)), "annotations.example.com/buffering: 10: expected a string; put it in quotes"),
+        (annotated(json!({"a": 1})), "buffering: a mapping: expected a string; put it in quotes if it starts with"),
+        (port(json!({"number": "80"})), r#"port.number: "80": expected an integer, without quotes or a unit"#),
+        (port(json!({"number": 70_000})), "port.number: 70000: expected an integer from 0 to 65535"),
+        (port(json!({"number": "x, expected a map"})), "expected an integer, without quotes or a unit"),
+        (port(json!(80)), "service.port: 80: expected a mapping of `name: value` lines"),
+        (ingress(json!({"tls": {"hosts": []}})), "spec.tls: a mapping: expected a list; start each entry with a dash"),
+        (ingress(json!({"defaultBackend": [web()]})), "spec.defaultBackend: a list: expected a mapping; remove the"),
+        (ingress(json!({"defaultBackend": {"service": {}}})), "service.name: not set: the field is required"),
+        (route(json!({"hostnames": "a.test"})), r#"spec.hostnames: "a.test": expected a list"#),
+        (route(json!({"hostnames": [null]})), "spec.hostnames[0]: null: expected a string; fill it in or remove it"),
+        (slice(json!("ipv4")), r#"addressType: "ipv4": expected one of `IPv4`, `IPv6`, `FQDN`"#),
+        (slice(json!(4)), "addressType: 4: expected one of `IPv4`, `IPv6`, `FQDN`"),
+        (service, "targetPort: true: expected the number or the name of a port"),
+    ] {
+        let message = Object::from_value(object).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+/// Returns the JSON pointer to every field below `schema`, with one entry in each list.
+fn fields(pointer: &str, schema: &Value) -> Vec<String> {
+    let mut found = vec![pointer.to_owned()];
+    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        found.extend(fields(&format!("{pointer}/{name}"), field));
+    }
+    if schema["items"].is_object() {
+        found.extend(fields(&format!("{pointer}/0"), &schema["items"]));
+    }
+    found
+}
+
+#[test]
+fn no_type_error_in_a_route_policy_names_a_rust_type() {
+    let definition = json!(translate::objects::route_policy_definition());
+    let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    let known = ["a string;", "true or false", "an integer", "a number of ", "a list;", "a mapping", "`", "one of `"];
+    let mut errors = 0;
+    for pointer in fields("", schema) {
+        for wrong in [json!(true), json!(-1), json!(0.5), json!("x"), json!([7]), json!({"a": 1, "b": 2})] {
+            let wrap = |inner, name: &str| if name == "0" { json!([inner]) } else { json!({name: inner}) };
+            let spec = pointer.rsplit('/').filter(|name| !name.is_empty()).fold(wrong, wrap);
+            let policy = json!({"apiVersion": "scalws.io/v1alpha1", "kind": "RoutePolicy", "metadata": {"name": "p"}, "spec": spec});
+            let Ok(Object::Gateway(object)) = Object::from_value(policy) else { panic!("{pointer} is not decoded") };
+            let GatewayObjectSpec::RoutePolicy(policy) = object.spec else { panic!("{pointer} is not a policy") };
+            let Some((field, message)) = policy.fault else { continue };
+
+            let is_known = known.iter().any(|start| message.contains(&format!("expected {start}")));
+            assert!(is_known || message.ends_with("the field is required"), "{field}: {message}");
+            errors += 1;
+        }
+    }
+    assert!(errors > 500, "only {errors} errors");
+}
+
+#[test]
+fn a_key_without_a_value_is_what_the_api_server_stores() {
+    let config_map = |value: Value| {
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c", "labels": {"a": value}},
+            "data": {"ca.crt": value}})
+    };
+    let selecting = |labels: Value| {
+        let allowed = json!({"namespaces": {"from": "Selector", "selector": {"matchLabels": labels}}});
+        let listener = json!({"name": "l", "port": 80, "protocol": "HTTP", "allowedRoutes": allowed});
+        let mut gateway = route(json!({"gatewayClassName": "c", "listeners": [listener]}));
+        gateway["kind"] = json!("Gateway");
+        gateway
+    };
+    for (written, stored) in [
+        (annotated(Value::Null), annotated(json!(""))),
+        (config_map(Value::Null), config_map(json!(""))),
+        (ingress(json!({"rules": [null], "tls": [null]})), ingress(json!({"rules": [{}], "tls": [{}]}))),
+        (selecting(json!({"a": null, "b": "c"})), selecting(json!({"b": "c"}))),
+    ] {
+        assert_eq!(Object::from_value(written).unwrap(), Object::from_value(stored).unwrap());
+    }
+}
+
 #[test]
 fn other_kinds_are_ignored() {
     for (version, kind) in
@@ -117,6 +217,12 @@ fn errors_hide_secret_values() {
         let value = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "data": data});
         let error = Object::from_value(value).unwrap_err();
         assert!(!format!("{error} {error:?}").contains("hunter2") && !error.to_string().contains("12345"), "{error}");
+    }
+    for annotations in [json!({"copy": {"password": "hunter2"}}), json!("password: hunter2"), json!({"pin": 12345})] {
+        let value =
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s", "annotations": annotations}});
+        let error = Object::from_value(value).unwrap_err().to_string();
+        assert!(!error.contains("hunter2") && !error.contains("12345"), "{error}");
     }
     let value =
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "stringData": {"password": "hunter2"}});

@@ -106,7 +106,7 @@ stories:
       - RoutePolicy/a/undecodable Accepted=false Invalid
       findings:
       - "HTTPRoute/a/r Warning RuleInvalid: spec.rules[1].filters[0]: RoutePolicy a/p does not exist"
-      - "HTTPRoute/a/s Warning RuleInvalid: spec.rules[0]: RoutePolicy a/undecodable: spec.requestHeaders.set[0].value: expected a string"
+      - "HTTPRoute/a/s Warning RuleInvalid: spec.rules[0]: RoutePolicy a/undecodable: spec.requestHeaders.set[0].value: expected a string; put it in quotes"
       - HTTPRoute/a/s Warning RuleInvalid ... ExtensionRef is not supported on a backend
       - HTTPRoute/a/t Warning RuleInvalid ... the only extension filter
       - RoutePolicy/a/undecodable Warning Rejected
