@@ -1,13 +1,15 @@
 //! Decodes the bytes of a manifest file into one outcome per object.
 //!
-//! The file is split at `---` first, so that a syntax error affects only its own document.
+//! The file is split at `---` and between JSON objects first, so that a syntax error affects only its own document.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use config::ObjectRef;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use translate::{DecodeError, Object, ObjectKind};
+use zeroize::Zeroizing;
 
 use crate::yaml;
 use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
@@ -58,6 +60,13 @@ pub enum Outcome {
 /// The message for a document whose parsing panicked, which is always a bug.
 pub const PANIC_MESSAGE: &str = "internal error while parsing this document; please report this bug";
 
+/// Returns the text of a file as kubectl reads it: UTF-8, or UTF-16 after a byte order mark. An invalid byte becomes
+/// U+FFFD. The text is zeroed on drop because it may contain keys.
+pub fn text(bytes: &[u8]) -> Zeroizing<String> {
+    let (text, ..) = encoding_rs::UTF_8.decode(bytes);
+    Zeroizing::new(text.into_owned())
+}
+
 /// Decodes every document in a file.
 ///
 /// Panics are caught per document, because the file would otherwise crash the process again after every restart.
@@ -69,11 +78,8 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
     if bytes.len() > MAX_FILE_BYTES {
         return whole(ManifestError::TooLong { bytes: bytes.len() as u64 });
     }
-    let text = match std::str::from_utf8(bytes) {
-        Ok(text) => text,
-        Err(error) => return whole(ManifestError::NotUtf8 { offset: error.valid_up_to() }),
-    };
-    let chunks: Vec<(usize, &str)> = chunks(text).into_iter().filter(|(_, chunk)| !is_blank(chunk)).collect();
+    let text = text(bytes);
+    let chunks = chunks(&text);
     let too_many = |objects| whole(ManifestError::TooManyObjects { objects });
     if chunks.len() > MAX_FILE_OBJECTS {
         return too_many(chunks.len());
@@ -82,7 +88,7 @@ pub fn documents(bytes: &[u8]) -> Vec<Document> {
     for (index, (line, chunk)) in chunks.into_iter().enumerate() {
         let number = index + 1;
         // The closure shares no mutable state.
-        let outcomes = catch_unwind(AssertUnwindSafe(|| outcomes(chunk, line, bytes.len())))
+        let outcomes = catch_unwind(AssertUnwindSafe(|| outcomes(chunk, line, text.len())))
             .unwrap_or_else(|_| vec![Outcome::Refused { object: None, message: PANIC_MESSAGE.to_owned() }]);
         documents.extend(outcomes.into_iter().map(|outcome| Document { number, line, outcome }));
         if documents.len() > MAX_FILE_OBJECTS {
@@ -103,20 +109,13 @@ pub struct RawDocument<'a> {
     pub values: Result<Vec<Value>, ManifestError>,
 }
 
-/// Parses each document of a file, whether or not it is a manifest.
-pub fn raw_documents(bytes: &[u8]) -> Vec<RawDocument<'_>> {
-    let text = match std::str::from_utf8(bytes) {
-        Ok(text) => text,
-        Err(error) => {
-            let values = Err(ManifestError::NotUtf8 { offset: error.valid_up_to() });
-            return vec![RawDocument { line: 1, text: "", values }];
-        }
-    };
+/// Parses each document in the [`text`] of a file, whether or not it is a manifest.
+pub fn raw_documents(file: &str) -> Vec<RawDocument<'_>> {
     let parse = |(line, text)| {
-        let values = yaml::values(text, bytes.len()).map_err(|error| offset_line(error, line));
+        let values = yaml::values(text, file.len()).map_err(|error| offset_line(error, line));
         RawDocument { line, text, values }
     };
-    chunks(text).into_iter().filter(|(_, chunk)| !is_blank(chunk)).map(parse).collect()
+    chunks(file).into_iter().map(parse).collect()
 }
 
 /// Parses a file into undecoded objects of any kind, with one error per invalid document.
@@ -125,23 +124,51 @@ pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
         Ok(values) => values.into_iter().map(Ok).collect(),
         Err(error) => vec![Err(error)],
     };
-    raw_documents(bytes).into_iter().flat_map(flatten).collect()
+    raw_documents(&text(bytes)).into_iter().flat_map(flatten).collect()
 }
 
 fn outcomes(chunk: &str, line: usize, file_len: usize) -> Vec<Outcome> {
     #[cfg(test)]
     assert!(!chunk.contains(tests::PANICS), "injected panic");
-    match yaml::values(chunk, file_len) {
-        Ok(values) => values.into_iter().map(decode).collect(),
-        Err(error) => {
-            vec![Outcome::Refused { object: None, message: offset_line(error, line).to_string() }]
-        }
-    }
+    let error = match yaml::values(chunk, file_len) {
+        Ok(values) if values.len() > MAX_FILE_OBJECTS => ManifestError::TooManyObjects { objects: values.len() },
+        Ok(values) => return values.into_iter().map(decode).collect(),
+        Err(error) => offset_line(error, line),
+    };
+    vec![Outcome::Refused { object: None, message: error.to_string() }]
 }
 
-/// Splits a file into documents with their starting lines (YAML 1.2, section 9.1.4). `---` at the start of a line is
-/// always a marker, even inside a scalar (section 9.1.2).
-fn chunks(text: &str) -> Vec<(usize, &str)> {
+/// Splits a file into its documents that are not blank, each with its starting line.
+fn chunks(file: &str) -> Vec<(usize, &str)> {
+    let mut chunks = Vec::new();
+    for (mut line, mut rest) in split_at_markers(file) {
+        while let Some((object, next)) = split_json_stream(rest) {
+            chunks.push((line, object));
+            line += object.matches('\n').count();
+            rest = next;
+        }
+        if !is_blank(rest) {
+            chunks.push((line, rest));
+        }
+    }
+    chunks
+}
+
+/// Splits off the first of several JSON objects in a row, as `jq '.items[]'` prints them.
+fn split_json_stream(text: &str) -> Option<(&str, &str)> {
+    if !text.trim_ascii_start().starts_with('{') {
+        return None;
+    }
+    let mut stream = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    stream.next()?.ok()?;
+
+    let next = text.get(stream.byte_offset()..)?.trim_ascii_start();
+    if next.starts_with('{') { text.split_at_checked(text.len() - next.len()) } else { None }
+}
+
+/// Splits a file into YAML documents with their starting lines (YAML 1.2, section 9.1.4). `---` at the start of a line
+/// is always a marker, even inside a scalar (section 9.1.2).
+fn split_at_markers(text: &str) -> Vec<(usize, &str)> {
     let mut out = Vec::new();
     let mut start = 0;
     let mut start_line = 1;

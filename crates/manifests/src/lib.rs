@@ -2,7 +2,7 @@
 //!
 //! - `watch`: [`Directory`] turns `inotify` events into object changes.
 //! - `scan`: walks the directory and reads files, subject to `rules`. [`read`] does so once.
-//! - `documents`, `yaml`: parse the bytes of one file into objects.
+//! - `documents`, `yaml`, `node`: parse the bytes of one file into objects.
 //! - `index`: tracks which file owns each object, and keeps the last valid version.
 //!
 //! The behavior is specified in `docs/reference/manifest-folder.md`.
@@ -10,13 +10,14 @@
 mod documents;
 mod index;
 mod inotify;
+mod node;
 mod path;
 mod rules;
 mod scan;
 mod watch;
 mod yaml;
 
-pub use documents::{Document, Outcome, PANIC_MESSAGE, RawDocument, decode, documents, raw_documents, values};
+pub use documents::{Document, Outcome, PANIC_MESSAGE, RawDocument, decode, documents, raw_documents, text, values};
 pub use index::{Content, DUPLICATE, FileFinding, INVALID, Index, UNREADABLE};
 pub use path::{FilePath, display_path};
 pub use rules::{Unreadable, is_scanned};
@@ -46,14 +47,8 @@ pub enum ManifestError {
         objects: usize,
     },
     /// More nodes or text than the limits allow, once aliases are expanded.
-    #[error("the document is too large with its aliases expanded; split it or move it to a file of its own")]
+    #[error("the document has too many values, counting each use of an alias; use fewer aliases, or split the file")]
     TooLargeExpanded,
-    /// Not UTF-8.
-    #[error("the file is not UTF-8 text (byte {offset}); save it as UTF-8")]
-    NotUtf8 {
-        /// The offset of the first invalid byte.
-        offset: usize,
-    },
     /// Not YAML or JSON.
     #[error("not valid YAML{}: {cause}", location(*line, *column))]
     Syntax {

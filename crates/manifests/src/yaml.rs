@@ -1,8 +1,11 @@
 //! Parses YAML or JSON text into untyped values, with limits on alias expansion.
 
 use serde_json::Value;
-use serde_saphyr::budget::BudgetBreach::{Nodes, RecordedAnchorEvents, ScalarBytes};
+use serde_saphyr::budget::BudgetBreach;
+use serde_saphyr::granit_parser::ErrorKind;
+use serde_saphyr::{DuplicateKeyPolicy, Error, ExternalMessageSource, MergeKeyPolicy};
 
+use crate::node::Node;
 use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
 
 /// The number of nodes to which aliases may expand a file. Its scalars may expand to [`MAX_FILE_BYTES`].
@@ -11,84 +14,99 @@ const MAX_EXPANDED_NODES: usize = 500_000;
 const MAX_NODES_PER_BYTE: usize = 100;
 /// Nodes and scalar bytes per byte of text that are allowed however large the file is.
 const MIN_PER_BYTE: usize = 4;
+/// Bounds the nodes of a large document by its length. Even compact JSON from an API server has more bytes per node.
+const MIN_BYTES_PER_NODE: usize = 4;
+/// The maximum nesting of lists and mappings.
+const MAX_DEPTH: usize = 64;
 
 /// Parses the objects in `text`, which is part of a file of `file_len` bytes. Like `kubectl apply`, skips empty
 /// documents and flattens lists.
 ///
 /// # Errors
-/// Fails on invalid YAML, a duplicate key, more than [`MAX_FILE_OBJECTS`] objects, or if aliases expand `text` beyond
-/// its share of the file's limits. Shares are proportional to length, so an alias bomb cannot spend that of another
-/// document.
+/// Fails on invalid YAML, a duplicate key, or if aliases expand `text` beyond its share of the file's limits. Shares
+/// are proportional to length, so an alias bomb cannot spend that of another document.
 pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
-    let documents = parse(text, file_len)?;
-    let mut out = Vec::with_capacity(documents.len());
-    for document in documents {
-        push_flat(document, &mut out);
+    let mut objects = Vec::new();
+    for Node(document) in parse(text, file_len)? {
+        if !document.is_null() {
+            push_flat(document, &mut objects);
+        }
     }
-    if out.len() > MAX_FILE_OBJECTS {
-        return Err(ManifestError::TooManyObjects { objects: out.len() });
-    }
-    Ok(out)
+    Ok(objects)
 }
 
-fn parse(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
+fn parse(text: &str, file_len: usize) -> Result<Vec<Node>, ManifestError> {
     let per_byte = |limit: usize| (limit / file_len.max(1)).max(MIN_PER_BYTE);
-    let nodes = text.len().saturating_mul(per_byte(MAX_EXPANDED_NODES).min(MAX_NODES_PER_BYTE)).min(2_000_000);
+    let share = text.len().saturating_mul(per_byte(MAX_EXPANDED_NODES).min(MAX_NODES_PER_BYTE));
+    let nodes = share.min(text.len().max(MAX_FILE_BYTES) / MIN_BYTES_PER_NODE);
     let options = serde_saphyr::options! {
-        // Expanded aliases count as nodes and scalar bytes, so the number of aliases needs no limit.
+        // Expanded aliases count as nodes and scalar bytes, so the numbers of aliases and events need no limit.
         budget: serde_saphyr::budget! {
             max_nodes: nodes,
             max_total_scalar_bytes: text.len().saturating_mul(per_byte(MAX_FILE_BYTES)),
             max_recorded_anchor_events: 2 * nodes,
-            max_events: 4_000_000,
+            max_depth: MAX_DEPTH,
             max_documents: MAX_FILE_OBJECTS,
+            max_events: usize::MAX,
             max_aliases: usize::MAX,
             max_anchors: usize::MAX,
-            max_merge_keys: usize::MAX,
             enforce_alias_anchor_ratio: false,
         },
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: usize::MAX },
+        // `Node` handles both.
+        merge_keys: MergeKeyPolicy::AsOrdinary,
+        duplicate_keys: DuplicateKeyPolicy::PassThrough,
+        // kubectl reads YAML 1.1, in which 0600 is 384.
+        legacy_octal_numbers: true,
         with_snippet: false,
         // Otherwise the parser fails after about 32 comment lines in a row.
         emit_comments: false,
     };
-    serde_saphyr::from_multiple_with_options(text, options).map_err(|e| syntax_error(&e))
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| manifest_error(&error))
 }
 
-/// Flattens one level of `List`.
-fn push_flat(document: Value, out: &mut Vec<Value>) {
-    match document {
-        Value::Null => {}
-        Value::Object(mut map)
-            if map.get("kind").and_then(Value::as_str).is_some_and(|k| k.ends_with("List"))
-                && map.get("items").is_some_and(Value::is_array) =>
-        {
-            if let Some(Value::Array(items)) = map.remove("items") {
-                out.extend(items);
-            }
+/// Adds an object, or the items of a list at any depth.
+fn push_flat(mut document: Value, objects: &mut Vec<Value>) {
+    let item_kind = document["kind"].as_str().and_then(|kind| kind.strip_suffix("List")).map(str::to_owned);
+    let api_version = document["apiVersion"].clone();
+    let (Some(item_kind), Some(Value::Array(items))) = (item_kind, document.get_mut("items")) else {
+        objects.push(document);
+        return;
+    };
+
+    for mut item in items.drain(..) {
+        // The API server omits both fields from the items of a typed list, such as IngressList.
+        if item.is_object() && item["kind"].is_null() && item["apiVersion"].is_null() && !item_kind.is_empty() {
+            item["kind"] = item_kind.as_str().into();
+            item["apiVersion"] = api_version.clone();
         }
-        other => out.push(other),
+        push_flat(item, objects);
     }
 }
 
-fn syntax_error(error: &serde_saphyr::Error) -> ManifestError {
-    let (line, column) = error.location().map_or((0, 0), |l| (l.line(), l.column()));
+/// Replaces the messages of the parser that quote the file, name a Rust type or do not say what to write.
+fn manifest_error(error: &Error) -> ManifestError {
+    const ALIAS: &str = "a value that starts with * must name an anchor; put a wildcard in quotes";
+
+    let (line, column) = error.location().map_or((0, 0), |at| (at.line(), at.column()));
     let mut error = error.without_snippet();
-    while let serde_saphyr::Error::AliasError { error: inner, .. } = error {
+    while let Error::AliasError { error: inner, .. } = error {
         error = inner.without_snippet();
     }
     let cause = match error {
-        serde_saphyr::Error::Budget {
-            breach: Nodes { .. } | ScalarBytes { .. } | RecordedAnchorEvents { .. }, ..
-        } => {
-            return ManifestError::TooLargeExpanded;
+        Error::Budget { breach: BudgetBreach::Depth { .. }, .. } => format!("more than {MAX_DEPTH} levels of nesting"),
+        Error::Budget { .. } => return ManifestError::TooLargeExpanded,
+        Error::UnknownAnchor { .. } => ALIAS.to_owned(),
+        Error::ExternalMessage { source, .. } if is_unnamed_alias(source) => ALIAS.to_owned(),
+        Error::NullIntoString { .. } => "a key is empty or null; put it in quotes".to_owned(),
+        Error::Unexpected { .. } => "a key must be a string; put a value that starts with { in quotes".to_owned(),
+        Error::UnsupportedTag { .. } => "unsupported tag outside the YAML core schema".to_owned(),
+        Error::InvalidScalar { .. }
+        | Error::UnexpectedValueForUnit { .. }
+        | Error::TaggedScalarCannotDeserializeIntoString { .. } => {
+            "the value does not match its tag; remove the tag".to_owned()
         }
-        // These quote the file.
-        serde_saphyr::Error::DuplicateMappingKey { .. } => "duplicate key in a mapping; remove one".to_owned(),
-        serde_saphyr::Error::UnsupportedTag { .. } => "unsupported tag outside the YAML core schema".to_owned(),
-        serde_saphyr::Error::NonFiniteFloat { .. } => {
-            "number is not finite or too large; quote it if it is a string".to_owned()
-        }
+        Error::NonFiniteFloat { .. } => "number is not finite or too large; quote it if it is a string".to_owned(),
         other => {
             // Later lines quote the file, and `ManifestError` adds the location itself.
             let text = other.to_string();
@@ -97,6 +115,11 @@ fn syntax_error(error: &serde_saphyr::Error) -> ManifestError {
         }
     };
     ManifestError::Syntax { line, column, cause }
+}
+
+/// Returns whether the error is about a lone `*`.
+fn is_unnamed_alias(source: &ExternalMessageSource) -> bool {
+    matches!(source, ExternalMessageSource::Parser(error) if matches!(error.kind(), ErrorKind::MissingAnchorOrAliasName))
 }
 
 #[cfg(test)]
@@ -138,6 +161,52 @@ mod tests {
     }
 
     #[test]
+    fn the_items_of_a_typed_list_get_its_kind_at_any_depth() {
+        let file = "{kind: List, items: [{kind: IngressList, apiVersion: x/v1, items: [{a: 1}, {kind: B}]}, {c: 2}]}";
+        let typed = json!({"apiVersion": "x/v1", "kind": "Ingress", "a": 1});
+        assert_eq!(values(file).unwrap(), [typed, json!({"kind": "B"}), json!({"c": 2})]);
+    }
+
+    #[test]
+    fn numbers_have_the_value_that_kubectl_sends() {
+        let file = "[1.048576e+07, 1e3, 80.0, -2.0, 0600, 0x10, 1_000, 0.5, 1e30, 100000000000000000000, '80.0']";
+        assert_eq!(
+            values(file).unwrap(),
+            [json!([10_485_760, 1_000, 80, -2, 384, 16, 1_000, 0.5, 1e30, 1e20, "80.0"])]
+        );
+    }
+
+    #[test]
+    fn a_merge_key_overrides_the_keys_above_it_as_in_kubectl() {
+        for (file, expected) in [
+            ("{a: own, <<: {a: merged}}", "merged"),
+            ("{<<: {a: merged}, a: own}", "own"),
+            ("{<<: [{a: first}, {a: second}]}", "first"),
+            ("{<<: {a: first}, <<: {a: second}}", "second"),
+            ("{<<: {<<: {a: nested}}}", "nested"),
+        ] {
+            assert_eq!(values(file).unwrap(), [json!({"a": expected})], "{file}");
+        }
+    }
+
+    #[test]
+    fn a_syntax_error_says_what_to_write() {
+        let deep = format!("{}1{}", "[".repeat(MAX_DEPTH + 1), "]".repeat(MAX_DEPTH + 1));
+        for (file, expected) in [
+            ("host: *.example.com\n", "put a wildcard in quotes"),
+            ("origins: [*]\n", "put a wildcard in quotes"),
+            ("null: a\n", "a key is empty or null"),
+            ("a: {{ b }}\n", "put a value that starts with { in quotes"),
+            ("a: !!int b\n", "does not match its tag"),
+            (&deep, "more than 64 levels of nesting"),
+        ] {
+            let error = values(file).unwrap_err().to_string();
+            assert!(error.contains("line 1") && error.contains(expected), "{file}: {error}");
+        }
+        assert!(values(&deep[1..deep.len() - 1]).is_ok());
+    }
+
+    #[test]
     fn syntax_errors_have_a_location_and_do_not_quote_the_file() {
         let error = values("kind: Secret\ndata: {tls.key: hunter2\nmore: [").unwrap_err();
         assert!(matches!(error, ManifestError::Syntax { line: 1.., .. }), "{error}");
@@ -167,8 +236,16 @@ mod tests {
 
     #[test]
     fn duplicate_keys_are_rejected() {
-        let error = values("kind: A\nkind: B\n").unwrap_err();
-        assert!(error.to_string().contains("line 2"), "{error}");
+        for file in [
+            "kind: A\nkind: B\n",
+            "{\"a\": 1,\n\"a\": 1}",
+            "{a: 1, <<: {a: 2},\na: 3}",
+            "{<<: {a: 1}, a: 2,\na: 3}",
+            "<<: {a: 1,\n  a: 2}",
+        ] {
+            let error = values(file).unwrap_err().to_string();
+            assert!(error.contains("line 2") && error.contains("duplicate key"), "{file}: {error}");
+        }
     }
 
     #[test]
@@ -211,9 +288,13 @@ mod tests {
     }
 
     #[test]
-    fn too_many_list_items_are_rejected() {
-        let objects = MAX_FILE_OBJECTS + 1;
-        let list = format!("kind: List\nitems: [{}]\n", "{},".repeat(objects));
-        assert_eq!(values(&list), Err(ManifestError::TooManyObjects { objects }));
+    fn the_number_of_nodes_grows_with_a_large_document_but_not_with_its_aliases() {
+        let nodes = MAX_FILE_BYTES / MIN_BYTES_PER_NODE + 1;
+        let written = format!("[{}]", "true,".repeat(nodes));
+        assert_eq!(values(&written).unwrap()[0].as_array().unwrap().len(), nodes);
+
+        let padding = "#".repeat(written.len());
+        let aliased = format!("{padding}\n- &a [{}]\n{}", "[],".repeat(1_000), "- *a\n".repeat(3_000));
+        assert_eq!(values(&aliased), Err(ManifestError::TooLargeExpanded));
     }
 }

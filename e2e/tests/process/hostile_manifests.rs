@@ -48,7 +48,7 @@ async fn an_invalid_file_is_reported_and_keeps_its_last_good_objects() -> Result
         (deep.replace("a: ", ""), "not valid YAML at line 1"),
         (format!("{{\"a\": {}1{}}}", "{\"a\":".repeat(20_000), "}".repeat(20_000)), "not valid YAML at line 1"),
         (deep, "not valid YAML at line 1"),
-        (bomb, "too large with its aliases expanded"),
+        (bomb, "too many values, counting each use of an alias"),
         ("---\n- [\n".repeat(1 << 20), "the limit is 50000"),
         (format!("{good}---\n{good}"), "is already in document 1 of this file"),
         (good.replace("kind: Ingress", "kind: [Ingress]"), "every object must have an apiVersion and a kind"),

@@ -105,13 +105,48 @@ fn json_and_lists_are_read_and_invalid_items_are_isolated() {
 }
 
 #[test]
-fn non_utf8_and_oversized_files_are_rejected() {
+fn each_json_object_in_a_row_is_a_document() {
+    let object =
+        |name: &str| format!(r#"{{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {{"name": "{name}"}}}}"#);
+    let [a, b, c] = ["a", "b", "c"].map(object);
+    let expected = ["1@1 ConfigMap/default/a", "2@4 ConfigMap/default/b", "3@4 ConfigMap/default/c"];
+    assert_eq!(read(&format!("{}\r\n{b}{c}\n", a.replace(", ", ",\n"))), expected);
+
+    let duplicate_key = b.replace("\"kind\"", "\"apiVersion\"");
+    let expected = ["1@1 ConfigMap/default/a", "2@2 refused ", "3@3 ConfigMap/default/c", "4@4 refused "];
+    assert_eq!(read(&format!("{a}\n{duplicate_key}\n{c}\n{{\"kind\": ")), expected);
+}
+
+#[test]
+fn utf_16_and_invalid_bytes_are_read_as_kubectl_reads_them() {
+    let file = format!("\u{feff}{}---\n{}", config_map("a", "é"), config_map("b", "2")).replace('\n', "\r\n");
+    let latin_1 = |text: &str| Vec::from_iter(text.chars().map(|c| u8::try_from(c).unwrap()));
+    for (bytes, first) in [
+        (Vec::from_iter(file.encode_utf16().flat_map(u16::to_le_bytes)), "é"),
+        (Vec::from_iter(file.encode_utf16().flat_map(u16::to_be_bytes)), "é"),
+        (latin_1(&file.replace('\u{feff}', "# für\n")), "\u{fffd}"),
+    ] {
+        let mut index = Index::default();
+        rescan(&mut index, &[("a.yaml", Content::Documents(documents(&bytes)))]);
+        assert_eq!(values(&index), pairs(&[("a", first), ("b", "2")]));
+        assert_eq!(manifests::values(&bytes)[0].as_ref().unwrap()["data"]["ca.crt"], first);
+    }
+}
+
+#[test]
+fn only_a_manifest_directory_limits_the_items_of_a_list() {
+    let list = format!("kind: List\nitems: [{}]\n", "{},".repeat(MAX_FILE_OBJECTS + 1));
+    assert!(message(&documents(list.as_bytes())[0]).contains("the limit is 50000"));
+    assert_eq!(manifests::values(list.as_bytes()).len(), MAX_FILE_OBJECTS + 1);
+}
+
+#[test]
+fn binary_and_oversized_files_are_rejected() {
     let whole = |bytes: &[u8]| {
         let read = documents(bytes);
         assert_eq!(summaries(&read), ["1@1 refused "]);
         message(&read[0]).to_owned()
     };
-    assert!(whole(b"ab\xff").contains("not UTF-8 text (byte 2)"));
     assert!(whole(&"a\n".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).contains("not valid YAML"));
     assert!(whole(&vec![b' '; MAX_FILE_BYTES + 1]).contains("the limit is 8388608"));
     assert!(whole("---\na\n".repeat(MAX_FILE_OBJECTS + 1).as_bytes()).contains("the limit is 50000"));

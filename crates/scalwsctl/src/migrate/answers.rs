@@ -43,11 +43,13 @@ fn dotted(pointer: &str) -> String {
 /// Adds a remark for each converted value that `values` changes. It fails the migration if the value is missing, or is
 /// none of those that were `asked` about, because any of them may be what keeps the installation private.
 fn compare(path: &str, converted: &Value, values: &Value, asked: &[String], remarks: &mut Vec<Remark>) {
+    // A ratio of 1.0 is read back as 1.
+    let is_same_number = converted.is_number() && converted.as_f64() == values.as_f64();
     if let Some(fields) = converted.as_object() {
         for (name, value) in fields {
             compare(format!("{path}.{name}").trim_start_matches('.'), value, &values[name], asked, remarks);
         }
-    } else if converted != values {
+    } else if converted != values && !is_same_number {
         let is_answer = !values.is_null() && asked.iter().any(|question| path.starts_with(question));
         let is_harmless = is_answer || OPTIONAL.iter().any(|optional| path.starts_with(optional));
         let now = if values.is_null() { "does not".to_owned() } else { format!("has {values}") };

@@ -67,7 +67,13 @@ fn may_become_a_manifest(path: &Path) -> bool {
         Some((stem, extension)) if TEMPLATE_EXTENSIONS.contains(&extension) => stem,
         _ => &name,
     };
-    rendered.ends_with(".yaml") || rendered.ends_with(".yml")
+    rendered.ends_with(".yaml") || rendered.ends_with(".yml") || has_upper_case_extension(path)
+}
+
+/// Returns whether a file has a name like `ingress.YAML`. In a directory, kubectl and the controller skip such a file.
+pub(super) fn has_upper_case_extension(path: &Path) -> bool {
+    let Some(extension) = path.extension() else { return false };
+    ["yaml", "yml", "json"].iter().any(|known| extension != *known && extension.eq_ignore_ascii_case(known))
 }
 
 /// Returns whether reading the canonical `roots` includes the target of `link`.

@@ -17,7 +17,7 @@ mod layout;
 pub(crate) mod shell;
 pub(crate) mod variables;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
@@ -34,6 +34,9 @@ use shell::quoted;
 /// The guide for the policies of other gateways.
 pub(crate) const POLICY_GUIDE: &str = "docs/guides/migrate-policies.md";
 
+/// The error for a document such as the output of `jq .items`.
+const BARE_LIST: &str = "kubectl rejects a bare list of objects; make each a document, as `jq '.items[]'` does";
+
 /// The documents of the input, sorted by what can be done with them.
 #[derive(Default)]
 pub(crate) struct Repository {
@@ -47,6 +50,8 @@ pub(crate) struct Repository {
     pub(crate) unchecked: Vec<Unchecked>,
     /// The Helm releases whose output is not in the input.
     pub(crate) releases: Vec<Release>,
+    /// The files with manifests that are skipped when their directory is applied, because of the case of their extension.
+    pub(crate) misnamed_files: BTreeSet<PathBuf>,
     /// Unreadable files and unparsable manifests.
     pub(crate) errors: Vec<(Place, String)>,
 }
@@ -117,23 +122,27 @@ impl Unchecked {
 impl Repository {
     /// Reads files and directories, and standard input for `-`.
     pub(crate) fn read(paths: &[PathBuf]) -> Result<Repository> {
-        Ok(Repository::from_files(&files::read(paths)?))
+        let mut repository = Repository::from_files(files::read(paths)?);
+        for path in paths {
+            repository.misnamed_files.remove(&layout::normalize(path));
+        }
+        Ok(repository)
     }
 
-    fn from_files(files: &BTreeMap<PathBuf, FileBytes>) -> Repository {
+    fn from_files(files: BTreeMap<PathBuf, FileBytes>) -> Repository {
         let mut repository = Repository { files: files.len(), ..Repository::default() };
-        let mut parsed = BTreeMap::new();
+        let mut texts = BTreeMap::new();
         for (file, bytes) in files {
             match bytes {
                 Ok(bytes) => {
-                    parsed.insert(file.as_path(), manifests::raw_documents(bytes));
+                    texts.insert(file, manifests::text(&bytes));
                 }
-                Err(why) => {
-                    repository.errors.push((Place { file: file.clone(), document: 0, line: 0 }, why.to_string()))
-                }
+                Err(why) => repository.errors.push((Place { file, document: 0, line: 0 }, why.to_string())),
             }
         }
 
+        let parsed = texts.iter().map(|(file, text)| (file.as_path(), manifests::raw_documents(text)));
+        let parsed = BTreeMap::from_iter(parsed);
         let layout = Layout::of(&parsed);
         repository.has_tools = layout.has_tools();
         let mut documents = Vec::new();
@@ -148,7 +157,7 @@ impl Repository {
         repository
     }
 
-    /// Sorts the documents of one file, and returns those that were parsed.
+    /// Sorts the documents of one file, and returns those that may describe a Helm release or a patch.
     fn add_file(&mut self, file: &Path, raw: Vec<RawDocument<'_>>, layout: &Layout) -> Vec<(PathBuf, Value)> {
         // A condition or loop can span documents, so the whole file is a template.
         if raw.iter().any(|document| is_template(document, layout.is_chart_template(file))) {
@@ -175,13 +184,25 @@ impl Repository {
                     continue;
                 }
             };
-            for value in values.into_iter().flat_map(list_items) {
+            for value in values {
+                if value.as_array().is_some_and(|entries| entries.iter().any(is_served)) {
+                    has_manifest = true;
+                    self.errors.push((place.clone(), BARE_LIST.to_owned()));
+                    continue;
+                }
+                // Of our kinds, only these two can hold Helm values. Copying the others would slow down a large dump.
+                if !is_served(&value) || matches!(text(&value["kind"]), "ConfigMap" | "Secret") {
+                    documents.push((file.to_owned(), value.clone()));
+                }
                 if has_ours || is_manifest(&value) {
                     has_manifest = true;
-                    self.add_manifest(Manifest { place: place.clone(), value: value.clone() }, layout);
+                    self.add_manifest(Manifest { place: place.clone(), value }, layout);
                 }
-                documents.push((file.to_owned(), value));
             }
+        }
+
+        if has_ours && files::has_upper_case_extension(file) && layout.build_command(file).is_none() {
+            self.misnamed_files.insert(file.to_owned());
         }
 
         // Without `pipefail`, a shell hides the failure of the command that renders the manifests.
@@ -294,16 +315,6 @@ fn definitions_to_check<'a>(definitions: &[&'a Manifest], layout: &Layout) -> Ve
     kept
 }
 
-/// Returns the objects in a list at any depth, or the value itself if it is not a list. The parser flattens only the
-/// outermost list.
-fn list_items(mut value: Value) -> Vec<Value> {
-    let is_list = text(&value["kind"]).ends_with("List");
-    match value.get_mut("items") {
-        Some(Value::Array(items)) if is_list => items.drain(..).flat_map(list_items).collect(),
-        _ => vec![value],
-    }
-}
-
 /// Returns whether a document is meant as a Kubernetes object, even if it lacks a field. One field is not enough,
 /// because `Chart.yaml` has an `apiVersion`, and values files often have a `kind`.
 fn is_manifest(value: &Value) -> bool {
@@ -372,6 +383,6 @@ impl Repository {
     /// Takes the name and content of each file.
     pub(crate) fn from_texts(files: &[(&str, &str)]) -> Repository {
         let files = files.iter().map(|(name, text)| (PathBuf::from(name), Ok(text.as_bytes().to_vec().into())));
-        Repository::from_files(&files.collect())
+        Repository::from_files(files.collect())
     }
 }

@@ -1,13 +1,14 @@
 //! `scalwsctl lint` translates manifests offline, and reports what would not be served as it is written.
 //!
 //! `objects` derives the status of each object, with placeholders from `secrets`. `foreign`, `typos` and `omitted` find
-//! what translation ignores. `findings` rates all problems, and `render` prints them. With `--cluster`, the input
-//! comes from `cluster`, and the settings from `installation`.
+//! what translation ignores, and `not_applied` what would not reach a cluster. `findings` rates all problems, and
+//! `render` prints them. With `--cluster`, the input comes from `cluster`, and the settings from `installation`.
 
 mod cluster;
 mod findings;
 mod foreign;
 mod installation;
+mod not_applied;
 mod objects;
 mod omitted;
 mod render;
@@ -118,6 +119,7 @@ fn examine(repository: &Repository, arguments: &LintArguments) -> Result<Report>
         findings.extend(typos::find(&display_path(&place.file), value.clone(), &cluster));
     }
     findings.extend(omitted::find(&repository.manifests, &objects, &findings));
+    findings.extend(not_applied::find(repository));
     findings.extend(findings::of_unchecked(repository));
     findings.extend(nothing_checked(&objects, "for those of another class, pass --ingress-class or --gateway-class"));
     findings.sort_by(|a, b| (a.level, &a.reason).cmp(&(b.level, &b.reason)));

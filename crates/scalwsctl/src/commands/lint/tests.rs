@@ -552,3 +552,44 @@ fn the_name_of_a_file_does_not_change_how_it_is_read() {
         assert_eq!(lint(), FAILED, "{name} links to a file outside of the input");
     }
 }
+
+#[test]
+fn an_extension_in_upper_case_fails_strict_mode_only_in_a_directory() {
+    for name in ["a.YAML", "a.Yml", "a.JSON"] {
+        let input = tempfile::tempdir().unwrap();
+        let file = input.path().join(name);
+        std::fs::write(&file, format!("{SERVICE}---\n{INGRESS}")).unwrap();
+        let has_warning = |path: PathBuf| {
+            let report = examine(&Repository::read(&[path]).unwrap(), &arguments()).unwrap();
+            report.causes().contains(&(Level::Warning, "SkippedFile"))
+        };
+
+        assert!(has_warning(input.path().to_owned()), "{name}");
+        assert!(!has_warning(file), "{name}");
+    }
+}
+
+#[test]
+fn hostnames_and_annotations_that_a_cluster_rejects_are_reported() {
+    let rejected = |manifest: &str| {
+        let findings = examine_texts(&[manifest]).findings.into_iter().filter(|it| it.reason == "ClusterRejects");
+        Vec::from_iter(findings.map(|it| it.message.split(':').next().unwrap().to_owned()))
+    };
+    let route = "{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: r}, spec: {
+        hostnames: ['*.example.org', API.example.org, example.org.],
+        rules: [{filters: [{type: RequestRedirect, requestRedirect: {hostname: Example.org}}]}]}}";
+    let fields = ["spec.hostnames[1]", "spec.hostnames[2]", "spec.rules[0].filters[0].requestRedirect.hostname"];
+    assert_eq!(rejected(route), fields);
+
+    let annotated = |bytes: usize| {
+        INGRESS.replace("namespace: a", &format!("namespace: a, annotations: {{a: {}}}", "x".repeat(bytes - 1)))
+    };
+    assert_eq!(rejected(&annotated(256 << 10)), [""; 0]);
+    assert_eq!(rejected(&annotated((256 << 10) + 1)), ["metadata.annotations"]);
+}
+
+#[test]
+fn a_bare_list_of_objects_is_an_error_that_says_how_to_print_them() {
+    let report = examine_texts(&[r#"[{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}}]"#]);
+    assert!(!report.is_good() && text(&report).contains("jq '.items[]'"), "{report:?}");
+}
