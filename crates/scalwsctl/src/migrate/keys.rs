@@ -283,11 +283,23 @@ pub(super) fn parse_switch(text: &str) -> Option<bool> {
 }
 
 pub(super) fn entries(text: &str) -> impl Iterator<Item = &str> {
-    text.split([',', ' ', '\n', '\t']).filter(|entry| !entry.is_empty())
+    text.split(|c: char| c == ',' || c.is_whitespace()).filter(|entry| !entry.is_empty())
 }
 
 impl Syntax {
-    /// Converts a value. Malformed input stays a string, so that settings validation reports what is allowed.
+    /// Says what to write in the ConfigMap, if `text` is malformed. The setting itself has another syntax.
+    pub(super) fn describe_malformed(self, text: &str) -> Option<String> {
+        let expected = match self {
+            Switch => "on or off",
+            Number => "a non-negative integer without a unit",
+            Size => "an integer with an optional suffix k, m or g, such as 10m",
+            Buffers => "a count and a size, such as 4 8k",
+            Bool | Text | Texts | Numbers => return None,
+        };
+        self.read(text).is_string().then(|| format!("{:?} must be {expected}", config::text::sanitize(text, 64)))
+    }
+
+    /// Converts a value. Malformed input stays a string, so that settings validation removes it.
     pub(super) fn read(self, text: &str) -> Value {
         let read = match self {
             Bool => parse_bool(text).map(Value::from),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use translate::{DecodeError, NamespacedName, Object, ObjectKind};
+use translate::{DecodeError, NamespacedName, Object, ObjectId, ObjectKind};
 
 use super::ingress::NginxIngress;
 use super::inventory::{Inventory, named};
@@ -170,6 +170,18 @@ impl Nginx {
         self.config_map.as_ref().and_then(|name| inventory.untrimmed_data(name)).unwrap_or_default()
     }
 
+    /// Returns the keys of the ConfigMap that have no value, and for which an empty string would not be the default.
+    /// `kubectl apply` drops such a key, while `kubectl create` and server-side apply store an empty string.
+    pub(super) fn ambiguous_keys<'a>(&self, inventory: &'a Inventory) -> Vec<&'a str> {
+        let Some(name) = self.config_map.clone() else { return Vec::new() };
+        let Some(map) = inventory.get(&ObjectId::new(ObjectKind::ConfigMap, name)) else { return Vec::new() };
+
+        let without_value = map["data"].as_object().into_iter().flatten().filter(|(_, value)| value.is_null());
+        let differs =
+            |key: &&str| key.ends_with("-locations") || matches!(typed_keys::read(key, ""), Reading::Instead(_));
+        without_value.map(|(key, _)| key.as_str()).filter(differs).collect()
+    }
+
     /// Returns the keys of the ConfigMap with the values that are in effect, without those that ingress-nginx ignores.
     pub(super) fn keys(&self, inventory: &Inventory) -> BTreeMap<String, String> {
         let in_effect = |(key, text): (String, String)| match typed_keys::read(&key, &text) {
@@ -222,8 +234,8 @@ impl Nginx {
             }
             match Object::from_value(plan.ingresses.get(name).unwrap_or(object).clone()) {
                 Ok(Object::Ingress(ingress)) => sorted.selected.push(NginxIngress::new(ingress, prefix)),
-                Err(DecodeError::Invalid { field, why, .. }) => {
-                    sorted.invalid.push((name.clone(), invalid(&field, &why)))
+                Err(DecodeError::Invalid { field, value, why, .. }) => {
+                    sorted.invalid.push((name.clone(), invalid(&field, &value, &why)))
                 }
                 Ok(_) | Err(DecodeError::UnknownKind { .. }) => {}
             }
@@ -232,11 +244,9 @@ impl Nginx {
     }
 }
 
-/// Formats a decode error. Annotation errors are replaced because they may quote a snippet.
-fn invalid(field: &str, why: &str) -> String {
-    let why =
-        if field.starts_with("metadata.annotations") { "every value must be a string; put it in quotes" } else { why };
-    format!("{field}: {why}")
+/// Formats a decode error. Text in place of the annotations is left out, because it may be a snippet.
+fn invalid(field: &str, value: &str, why: &str) -> String {
+    if field == "metadata.annotations" { format!("{field}: {why}") } else { format!("{field}: {value}: {why}") }
 }
 
 fn has_nginx_label(object: &Value) -> bool {

@@ -23,8 +23,13 @@ const STREAMS: [&str; 2] = ["--tcp-services-configmap", "--udp-services-configma
 
 /// Returns valid chart values for a release in `namespace`, and the remarks.
 pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, namespace: &str) -> (Value, Vec<Remark>) {
-    let mut converter =
-        Converter { input: input(inventory, nginx), settings: json!({}), converted: Vec::new(), remarks: Vec::new() };
+    let mut converter = Converter {
+        input: input(inventory, nginx),
+        settings: json!({}),
+        converted: Vec::new(),
+        malformed: BTreeMap::new(),
+        remarks: Vec::new(),
+    };
     if nginx.config_map.is_none() && converter.input.remove("--configmap").is_some() {
         converter.remark(NeedsDecision, "--configmap", "its value is not NAMESPACE/NAME; pass --configmap to migrate");
     } else if nginx.config_map.is_none() && nginx.workload.is_none() {
@@ -36,6 +41,10 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, namespace: &str) -> 
         converter.remark(NotChecked, "flags", why);
     }
     converter.misread_keys(&nginx.written_keys(inventory));
+    for key in nginx.ambiguous_keys(inventory) {
+        let why = "has no value, so the default applies here; the cluster may have \"\" instead, which --cluster reads";
+        converter.remark(Differs, key, why);
+    }
     converter.plain_keys();
     converter.clients();
     converter.tls_versions();
@@ -98,6 +107,8 @@ struct Converter {
     settings: Value,
     /// Each converted key and its target setting.
     converted: Vec<(&'static str, &'static str)>,
+    /// What to write instead, for each key whose value does not parse.
+    malformed: BTreeMap<&'static str, String>,
     remarks: Vec<Remark>,
 }
 
@@ -114,6 +125,11 @@ impl Converter {
 
     fn take(&mut self, key: &'static str, path: &'static str) -> Option<String> {
         self.input.remove(key).inspect(|_| self.converted.push((key, path)))
+    }
+
+    fn read(&mut self, key: &'static str, syntax: Syntax, text: &str) -> Value {
+        self.malformed.extend(syntax.describe_malformed(text).map(|why| (key, why)));
+        syntax.read(text)
     }
 
     fn is_on(&mut self, key: &'static str, path: &'static str) -> bool {
@@ -156,7 +172,8 @@ impl Converter {
                 );
                 continue;
             }
-            self.set(path, form.read(&text));
+            let value = self.read(key, form, &text);
+            self.set(path, value);
             // An annotation's difference also applies to its global default.
             let like =
                 annotations::entry(key.trim_start_matches("global-")).filter(|entry| !entry.difference.is_empty());
@@ -237,7 +254,7 @@ impl Converter {
             ("large-client-header-buffers", "clients.maxHeaderBytes", Syntax::Buffers, of_request),
             ("proxy-buffer-size", "ingress.defaults.proxyBufferSizeBytes", Syntax::Size, of_response),
         ] {
-            let Some(size) = self.take(key, path).map(|text| syntax.read(&text)) else { continue };
+            let Some(size) = self.take(key, path).map(|text| self.read(key, syntax, &text)) else { continue };
             if size.as_u64() > Some(most.into()) {
                 self.remark(Differs, key, format!("now {path}, whose maximum of {most} bytes applies instead"));
             }
@@ -454,12 +471,9 @@ impl Converter {
                 default => format!("the default {default} applies instead"),
             };
             for (key, path) in keys {
-                self.ask(
-                    if bad.guards { Refused } else { NeedsDecision },
-                    key,
-                    path,
-                    format!("not converted to {field}: {}; {instead}", bad.why),
-                );
+                let why = self.malformed.get(key).unwrap_or(&bad.why);
+                let message = format!("not converted to {field}: {why}; {instead}");
+                self.ask(if bad.guards { Refused } else { NeedsDecision }, key, path, message);
             }
         }
         for (key, path) in converted {

@@ -319,3 +319,12 @@ fn the_result_is_unknown_if_an_ingress_may_have_been_left_out() {
         assert_eq!(report.exit_code(false), 4, "{content}");
     }
 }
+
+#[test]
+fn a_config_map_key_without_a_value_keeps_the_default_and_gets_a_remark() {
+    let map = "kind: ConfigMap\napiVersion: v1\nmetadata: {name: ingress-nginx-controller, namespace: ingress-nginx}\n\
+               data:\n  ssl-redirect:\n";
+    let report = assess(map, None);
+    assert!(report.values["fleet"]["settings"]["ingress"]["defaults"]["sslRedirect"].is_null());
+    assert!(report.settings.iter().any(|remark| remark.about == "ssl-redirect" && remark.result == Differs));
+}

@@ -326,6 +326,9 @@ fn a_setting_that_is_not_converted_as_written_names_the_value_that_applies() {
         ("custom-http-errors", "302", "the default [] applies"),
         ("large-client-header-buffers", "4 256k", "524288 bytes applies"),
         ("proxy-buffer-size", "2m", "1048576 bytes applies"),
+        ("proxy-body-size", "10MB", r#""10MB" must be an integer with an optional suffix k, m or g"#),
+        ("proxy-buffer-size", "8KB", r#""8KB" must be an integer with an optional suffix k, m or g"#),
+        ("hsts-max-age", "1y", r#""1y" must be a non-negative integer without a unit;"#),
         ("keep-alive-requests", "100", "no limit"),
         ("enable-ocsp", "true", "no OCSP response is stapled"),
         ("log-format-upstream", "$status", "accessLogFormat: IngressNginx applies"),
@@ -334,6 +337,27 @@ fn a_setting_that_is_not_converted_as_written_names_the_value_that_applies() {
     ] {
         let remarks = of_keys(json!({key: value})).settings;
         assert!(remarks.iter().any(|remark| remark.about == key && remark.message.contains(instead)), "{remarks:#?}");
+    }
+}
+
+#[test]
+fn line_endings_and_no_break_spaces_in_a_list_are_ignored() {
+    let lists = |space: &str| {
+        let list = |first: &str, second: &str| format!("{first},{space}{second}{space}");
+        json!({
+            "whitelist-source-range": list("10.0.0.0/8", "192.0.2.0/24"),
+            "block-cidrs": list("10.1.0.0/16", "10.2.0.0/16"),
+            "use-forwarded-headers": "true",
+            "proxy-real-ip-cidr": list("10.3.0.0/16", "10.4.0.0/16"),
+            "hide-headers": list("X-A", "X-B"),
+            "custom-http-errors": list("404", "503"),
+            "proxy-next-upstream": format!("error{space}timeout"),
+        })
+    };
+    let plain = of_keys(lists(" ")).values;
+    assert_eq!(plain["fleet"]["settings"]["defaultAllowSourceRanges"], json!(["10.0.0.0/8", "192.0.2.0/24"]));
+    for space in ["\r\n", "\u{a0}"] {
+        assert_eq!(of_keys(lists(space)).values, plain, "{space:?}");
     }
 }
 

@@ -4,8 +4,9 @@
 //! printed. No error quotes a line.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufRead};
+use std::io::{self, BufRead as _, BufReader, Read};
 
+use encoding_rs_io::DecodeReaderBytes;
 use serde_json::Value;
 
 use super::report::Report;
@@ -26,15 +27,12 @@ struct Entry {
 }
 
 /// Returns the distinct requests of the log over both schemes, and notes in `report` which lines it skipped.
-pub(super) fn read(
-    log: impl BufRead,
-    ingresses: &[NginxIngress],
-    report: &mut Report,
-) -> io::Result<BTreeSet<Request>> {
+pub(super) fn read(log: impl Read, ingresses: &[NginxIngress], report: &mut Report) -> io::Result<BTreeSet<Request>> {
     let upstreams = hosts_by_upstream(ingresses);
     let mut all = BTreeSet::new();
     let mut skipped = BTreeMap::new();
-    for line in log.split(b'\n') {
+    // Windows PowerShell saves the output of `kubectl logs` as UTF-16.
+    for line in BufReader::new(DecodeReaderBytes::new(log)).split(b'\n') {
         let line = line?;
         let line = String::from_utf8_lossy(&line);
         if line.trim().is_empty() {

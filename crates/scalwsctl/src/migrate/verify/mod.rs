@@ -14,7 +14,6 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -79,7 +78,7 @@ fn requests(arguments: &VerifyArguments, report: &mut Report) -> Result<Vec<Requ
     let mut requests = match &arguments.access_log {
         Some(path) if path == Path::new("-") => access_log::read(std::io::stdin().lock(), &ingresses, report)?,
         Some(path) => File::open(path)
-            .and_then(|file| access_log::read(BufReader::new(file), &ingresses, report))
+            .and_then(|file| access_log::read(file, &ingresses, report))
             .with_context(|| format!("failed to read --access-log {}", path.display()))?,
         None => derive::requests(&ingresses, &derive::protected_headers(&inventory, &nginx)),
     };

@@ -138,6 +138,14 @@ fn a_log_yields_only_safe_requests_without_their_queries() {
     assert_eq!(notes, skipped);
 }
 
+#[test]
+fn a_log_that_powershell_saved_is_read() {
+    let log = "\u{feff}{\"vhost\": \"b.test\", \"method\": \"GET\", \"path\": \"/b\"}\r\n";
+    let bytes = Vec::from_iter(log.encode_utf16().flat_map(u16::to_le_bytes));
+    let all = access_log::read(bytes.as_slice(), &[], &mut Report::default()).unwrap();
+    assert!(all.iter().any(|request| request.to_string() == "GET https://b.test/b"));
+}
+
 /// Parses `STATUS|NAME: VALUE|...`. Any other text is an error.
 fn outcome(text: &'static str) -> Outcome {
     let mut parts = text.split('|');
