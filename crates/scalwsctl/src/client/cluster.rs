@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use http::{Request, header};
+use http::{Request, header, request};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client};
 use serde_json::Value;
@@ -189,12 +189,13 @@ impl Cluster {
     /// # Errors
     /// See [`Cluster::read`].
     pub async fn allows(&self, spec: Value) -> Result<bool, ClientError> {
-        Ok(self.create("/apis/authorization.k8s.io/v1/subjectaccessreviews", spec).await?["status"]["allowed"] == true)
+        let post = Request::post("/apis/authorization.k8s.io/v1/subjectaccessreviews");
+        Ok(self.create(post, spec).await?["status"]["allowed"] == true)
     }
 
     /// Posts a review or a request with this `spec`, and returns the result.
-    pub(super) async fn create(&self, path: &str, spec: Value) -> Result<Value, ClientError> {
-        let request = Request::post(path)
+    pub(super) async fn create(&self, post: request::Builder, spec: Value) -> Result<Value, ClientError> {
+        let request = post
             .header(header::CONTENT_TYPE, "application/json")
             .body(serde_json::json!({ "spec": spec }).to_string().into_bytes())
             .map_err(invalid_request)?;

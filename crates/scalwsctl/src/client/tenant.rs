@@ -1,6 +1,6 @@
 //! Reaches the tenant API through the API server's Service proxy, with a token that covers one namespace.
 
-use http::{Method, Request, StatusCode, header};
+use http::{Method, Request, StatusCode, header, request};
 use http_body_util::BodyExt as _;
 use kube::Client;
 use serde_json::json;
@@ -12,6 +12,7 @@ use super::connection::Response;
 
 /// The end of the name under which the chart's Role allows the Service proxy.
 const SERVICE_SUFFIX: &str = "-tenants:https";
+const RULES_REVIEWS: &str = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews";
 /// The shortest lifetime that the API server accepts, in seconds.
 const TOKEN_SECONDS: u64 = 600;
 /// The API server selects a random replica for each request, and only the leader serves it.
@@ -22,29 +23,40 @@ pub(crate) struct TenantApi {
     client: Client,
     /// The path of the Service proxy.
     base: String,
+    /// The user name of the ServiceAccount as which the proxy is used, if the user may not use it directly.
+    impersonated: Option<String>,
     token: String,
 }
 
 impl TenantApi {
     /// Returns `None` if the user may reach no tenant API.
     pub(super) async fn open(cluster: &Cluster, namespace: &str) -> Result<Option<TenantApi>, ClientError> {
-        // The user may list nothing in the controller's namespace, but the rule that allows the proxy names the Service.
-        let home = cluster.presumed_namespace().await;
-        let path = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews";
-        let review = cluster.create(path, json!({ "namespace": home })).await?;
-        let rules = list(&review["status"]["resourceRules"]).iter();
-        let mut names = rules.flat_map(|rule| list(&rule["resourceNames"])).map(text);
-        let Some(service) = names.find(|name| name.ends_with(SERVICE_SUFFIX)) else { return Ok(None) };
-        let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/default/token");
-        let spec = json!({ "audiences": [TENANT_AUDIENCE], "expirationSeconds": TOKEN_SECONDS });
-        let request = cluster.create(&path, spec).await.map_err(|error| match error {
+        let needs_edit = |error| match error {
             ClientError::Forbidden(why) | ClientError::NotFound(why) => ClientError::Permanent(format!(
                 "you need the role `edit` in namespace {namespace}; select your namespace with -n ({why})"
             )),
             error => error,
-        })?;
-        let base = format!("/api/v1/namespaces/{home}/services/{service}/proxy");
-        Ok(Some(TenantApi { client: cluster.client(), base, token: text(&request["status"]["token"]).to_owned() }))
+        };
+
+        let home = cluster.presumed_namespace().await;
+        let mut impersonated = None;
+        let mut service = find_service(cluster, home, None).await?;
+        if service.is_none() {
+            // By default only ServiceAccounts may use the proxy, and the role `edit` may impersonate them.
+            impersonated = Some(format!("system:serviceaccount:{namespace}:default"));
+            service = find_service(cluster, home, impersonated.as_deref()).await.map_err(needs_edit)?;
+        }
+        let Some(service) = service else { return Ok(None) };
+
+        let post = Request::post(format!("/api/v1/namespaces/{namespace}/serviceaccounts/default/token"));
+        let spec = json!({ "audiences": [TENANT_AUDIENCE], "expirationSeconds": TOKEN_SECONDS });
+        let token_request = cluster.create(post, spec).await.map_err(needs_edit)?;
+        Ok(Some(TenantApi {
+            client: cluster.client(),
+            base: format!("/api/v1/namespaces/{home}/services/{service}/proxy"),
+            impersonated,
+            token: text(&token_request["status"]["token"]).to_owned(),
+        }))
     }
 
     pub(super) async fn send(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Response, ClientError> {
@@ -64,7 +76,7 @@ impl TenantApi {
     }
 
     async fn send_once(&self, method: &Method, path: &str, body: &[u8]) -> Result<Response, ClientError> {
-        let request = Request::builder()
+        let request = request_as(self.impersonated.as_deref())
             .method(method)
             .uri(format!("{}{path}", self.base))
             .header(TENANT_TOKEN_HEADER, &self.token)
@@ -74,5 +86,27 @@ impl TenantApi {
         let broken = |error: kube::Error| ClientError::Transient(format!("the tenant API did not respond: {error}"));
         let (head, body) = self.client.send(request).await.map_err(broken)?.into_parts();
         Ok(Response { status: head.status, body: body.collect().await.map_err(broken)?.to_bytes() })
+    }
+}
+
+/// Returns the name under which the user, or the `impersonated` one, may proxy to the tenant API in `home`.
+async fn find_service(
+    cluster: &Cluster,
+    home: &str,
+    impersonated: Option<&str>,
+) -> Result<Option<String>, ClientError> {
+    // The user may list nothing in the controller's namespace, but the rule that allows the proxy names the Service.
+    let post = request_as(impersonated).method(Method::POST).uri(RULES_REVIEWS);
+    let review = cluster.create(post, json!({ "namespace": home })).await?;
+
+    let rules = list(&review["status"]["resourceRules"]).iter();
+    let mut names = rules.flat_map(|rule| list(&rule["resourceNames"])).map(text);
+    Ok(names.find(|name| name.ends_with(SERVICE_SUFFIX)).map(str::to_owned))
+}
+
+fn request_as(impersonated: Option<&str>) -> request::Builder {
+    match impersonated {
+        Some(user) => Request::builder().header("impersonate-user", user),
+        None => Request::builder(),
     }
 }
