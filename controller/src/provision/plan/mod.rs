@@ -122,10 +122,12 @@ fn service_spec(service: &GatewayService, selector: &Value) -> Value {
         ports.push(json!({ "name": "placeholder", "port": 80, "protocol": "TCP", "targetPort": 80 }));
     }
     let unless_empty = |list: &[String]| (!list.is_empty()).then(|| json!(list));
+    // Helm values unset a string by leaving it empty, but the API server rejects an empty class.
+    let class = service.load_balancer_class.as_deref().filter(|class| !class.is_empty());
     without_nulls(json!({
         "type": service.kind, "selector": selector, "ports": ports,
         "externalTrafficPolicy": service.external_traffic_policy,
-        "loadBalancerClass": service.load_balancer_class, "loadBalancerIP": service.address,
+        "loadBalancerClass": class, "loadBalancerIP": service.address,
         "loadBalancerSourceRanges": unless_empty(&service.load_balancer_source_ranges),
         "ipFamilyPolicy": service.ip_family_policy, "ipFamilies": unless_empty(&service.ip_families),
     }))
