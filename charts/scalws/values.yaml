@@ -166,6 +166,7 @@ fleet:
   # Size of the tmpfs for configuration and keys. It counts as pod memory: about 1.4 KiB per route, twice that during compaction.
   volumeSize: 256Mi
   # Node disk space per proxy for request bodies that are being buffered. One namespace can use up to 9/16 of it (docs/reference/http.md).
+  # scalwsd requests this plus 128 MiB as ephemeral-storage, unless fleet.resources.scalwsd names that resource.
   requestBufferMiB: 4096
   # Forward to the cluster IPs of Services while a proxy has no controller (docs/guides/controller-outage.md). Disable this if proxy
   # pods cannot reach cluster IPs.
@@ -269,7 +270,7 @@ fleet:
     extraVolumeMounts: []
 
 # A second GatewayClass, whose Gateways each get their own proxies and address (docs/guides/gateway-fleets.md).
-# Their pods use the values of `fleet`, except hostNetwork and hostPort.
+# Their pods use the values of `fleet`, except hostNetwork, hostPort and priorityClassName.
 gatewayFleets:
   # Lets the controllers create workloads, within the bounds of an admission policy. Requires the Gateway API CRDs.
   enabled: false
@@ -363,8 +364,9 @@ webhook:
 # port 9447 of the controllers, so a firewall between it and the nodes must allow that.
 tenantAPI:
   enabled: true
-  # The groups that may reach it through the API server.
-  groups: ["system:authenticated"]
+  # The groups that may reach it through the API server. For any other user, scalwsctl impersonates the ServiceAccount `default`
+  # of the namespace, which the role `edit` allows.
+  groups: ["system:serviceaccounts"]
   # NetworkPolicy peers that may connect, such as the ipBlock of the API server. Empty means any.
   from: []
 

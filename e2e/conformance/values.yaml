@@ -4,7 +4,7 @@ fleet:
   replicas: 0
   drain: {delaySeconds: 1, timeoutSeconds: 1}
   resources:
-    scalwsd: {requests: {cpu: 5m, memory: 16Mi}}
+    scalwsd: {requests: {cpu: 5m, memory: 16Mi, ephemeral-storage: 1Mi}}
     agent: {requests: {cpu: 5m, memory: 16Mi}}
 gatewayFleets:
   enabled: true

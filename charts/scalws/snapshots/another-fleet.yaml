@@ -205,6 +205,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
+            ephemeral-storage: 4224Mi
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false

@@ -209,7 +209,7 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [scalws-controller]
-  verbs: [get, update]
+  verbs: [get, watch, update]
 # Recreates a deleted Lease. RBAC cannot restrict create by resourceNames.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -312,7 +312,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-tenants}
 subjects:
-- {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}
+- {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:serviceaccounts"}
 ---
 # Source: scalws/templates/controller.yaml
 # Agents discover replicas through this headless Service. Unready replicas are included because they redirect agents to the leader.
@@ -493,6 +493,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
+            ephemeral-storage: 4224Mi
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
@@ -686,6 +687,29 @@ spec:
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws-system, name: default}
 ---
 # Source: scalws/templates/controller.yaml
+# Without it, a renewal of the Lease waits in the same queues as the controllers' lists and the requests of other operators.
+apiVersion: flowcontrol.apiserver.k8s.io/v1
+kind: FlowSchema
+metadata:
+  name: scalws-system-scalws-leader-election
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  priorityLevelConfiguration: {name: leader-election}
+  # After the schemas for the leader elections of Kubernetes itself, at 100 and 200.
+  matchingPrecedence: 250
+  distinguisherMethod: {type: ByUser}
+  rules:
+  - subjects:
+    - kind: ServiceAccount
+      serviceAccount: {name: scalws-controller, namespace: "scalws-system"}
+    resourceRules:
+    - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: ["*"], namespaces: ["scalws-system"]}
+---
+# Source: scalws/templates/controller.yaml
 # A Lease without a holder is acquired immediately; a missing one only after a lease duration.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
@@ -737,8 +761,11 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
-    - {apiGroups: [networking.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [ingresses/status]}
+    - {apiGroups: [networking.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [ingresses/status], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
@@ -761,8 +788,11 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
-    - {apiGroups: [admissionregistration.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [validatingwebhookconfigurations]}
+    - {apiGroups: [admissionregistration.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [validatingwebhookconfigurations], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"

@@ -434,7 +434,7 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [scalws-controller]
-  verbs: [get, update]
+  verbs: [get, watch, update]
 # Recreates a deleted Lease. RBAC cannot restrict create by resourceNames.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -637,7 +637,7 @@ metadata:
     example.com/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: scalws-tenants}
 subjects:
-- {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}
+- {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:serviceaccounts"}
 ---
 # Source: scalws/templates/controller.yaml
 # Agents discover replicas through this headless Service. Unready replicas are included because they redirect agents to the leader.
@@ -1147,6 +1147,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
+            ephemeral-storage: 4224Mi
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
@@ -1322,6 +1323,30 @@ metadata:
 spec:
   controller: scalws.io/ingress-controller
   parameters: {apiGroup: scalws.io, kind: ProxyFleet, scope: Namespace, namespace: scalws-system, name: edge}
+---
+# Source: scalws/templates/controller.yaml
+# Without it, a renewal of the Lease waits in the same queues as the controllers' lists and the requests of other operators.
+apiVersion: flowcontrol.apiserver.k8s.io/v1
+kind: FlowSchema
+metadata:
+  name: scalws-system-scalws-leader-election
+  labels:
+    app.kubernetes.io/name: scalws
+    app.kubernetes.io/instance: scalws
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    example.com/owner: platform
+spec:
+  priorityLevelConfiguration: {name: leader-election}
+  # After the schemas for the leader elections of Kubernetes itself, at 100 and 200.
+  matchingPrecedence: 250
+  distinguisherMethod: {type: ByUser}
+  rules:
+  - subjects:
+    - kind: ServiceAccount
+      serviceAccount: {name: scalws-controller, namespace: "scalws-system"}
+    resourceRules:
+    - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: ["*"], namespaces: ["scalws-system"]}
 ---
 # Source: scalws/templates/fleet.yaml
 apiVersion: gateway.networking.k8s.io/v1
@@ -1810,7 +1835,7 @@ spec:
         severity: warning
     - alert: ScalwsEndpointsStale
       annotations:
-        description: It forwards to cluster IPs, without session affinity. Run `scalwsctl
+        description: It may use cluster IPs, which ends session affinity. Run `scalwsctl
           check`.
         runbook_url: docs/reference/alerts.md#scalwsendpointsstale
         summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current
@@ -2123,6 +2148,7 @@ spec:
             memory: 1Gi
           requests:
             cpu: 250m
+            ephemeral-storage: 4224Mi
             memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
@@ -2277,8 +2303,11 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [secrets]}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [secrets], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
@@ -2307,12 +2336,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts]}
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [services]}
-    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [deployments]}
-    - {apiGroups: [autoscaling], apiVersions: [v2], operations: [CREATE, UPDATE, DELETE], resources: [horizontalpodautoscalers]}
-    - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets]}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts], scope: "*"}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [services], scope: "*"}
+    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [deployments], scope: "*"}
+    - {apiGroups: [autoscaling], apiVersions: [v2], operations: [CREATE, UPDATE, DELETE], resources: [horizontalpodautoscalers], scope: "*"}
+    - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
@@ -2356,6 +2388,14 @@ spec:
     expression: >-
       variables.isInternal ? dyn(["10.1.0.0/16"]) :
         dyn(["10.0.0.0/8"])
+  - {name: class, expression: 'string(variables.new.?spec.?loadBalancerClass.orValue(""))'}
+  # The keys that GKE's webhooks add. Any other value of cloud.google.com/neg could name the endpoint group of another load balancer.
+  - name: platformAnnotations
+    expression: >-
+      variables.kind == "Deployment" ? ["autopilot.gke.io/resource-adjustment", "autopilot.gke.io/warden-version"] :
+      variables.kind == "Service" &&
+        string(variables.new.metadata.?annotations[?"cloud.google.com/neg"].orValue("")).replace(" ", "") == '{"ingress":true}' ?
+        ["cloud.google.com/neg"] : []
   - name: podAnnotations
     expression: >-
       {"example.com/scrape": dyn("true")}
@@ -2433,6 +2473,23 @@ spec:
     expression: >-
       variables.podParts.map(part, (part[0].map(key, key) + part[2].filter(key, !(key in part[0])))
         .filter(key, key != part[3] && part[0][?key] != part[1][?key] && part[0][?key] != part[2][?key]).join(" ")).filter(keys, keys != "")
+  - name: forbiddenLabels
+    expression: >-
+      variables.metadata.map(pair, pair[0].?labels.orValue({}).filter(key, !(
+        pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
+        variables.kind == "Service" && pair[0].labels[?key] == variables.serviceLabels[?key] ||
+        key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
+        !variables.isInternal && !(key in variables.labels) && (key == "team" || key.startsWith("example.com/"))
+      )).join(" ")).filter(keys, keys != "")
+  - name: forbiddenAnnotations
+    expression: >-
+      variables.metadata.map(pair, pair[0].?annotations.orValue({}).filter(key, !(
+        pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
+        key in variables.platformAnnotations ||
+        variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
+        variables.kind == "Deployment" && pair[0].annotations[?key] == variables.podAnnotations[?key] ||
+        !variables.isInternal && (key == "note")
+      )).join(" ")).filter(keys, keys != "")
   validations:
   # Kubernetes would fill a Secret of type service-account-token with the token of any account in the namespace.
   - message: the only Secret that the controller may write is its CA
@@ -2459,20 +2516,10 @@ spec:
       variables.metadata.all(pair, pair[0].?finalizers == pair[1].?finalizers) && (request.operation == "CREATE" ?
         size(variables.new.metadata.?ownerReferences.orValue([])) <= 1 :
         variables.new.metadata.?ownerReferences == variables.old.metadata.?ownerReferences)
-  - message: a label is not allowed by gatewayFleets.limits.labels
-    expression: >-
-      variables.metadata.all(pair, pair[0].?labels.orValue({}).all(key,
-        pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
-        variables.kind == "Service" && pair[0].labels[?key] == variables.serviceLabels[?key] ||
-        key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
-        !variables.isInternal && !(key in variables.labels) && (key == "team" || key.startsWith("example.com/"))))
-  - message: an annotation is not allowed by gatewayFleets.limits.annotations
-    expression: >-
-      variables.metadata.all(pair, pair[0].?annotations.orValue({}).all(key,
-        pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
-        variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
-        variables.kind == "Deployment" && pair[0].annotations[?key] == variables.podAnnotations[?key] ||
-        !variables.isInternal && (key == "note")))
+  - messageExpression: '"these labels are not allowed by gatewayFleets.limits.labels: " + variables.forbiddenLabels.join(" ")'
+    expression: size(variables.forbiddenLabels) == 0
+  - messageExpression: '"these annotations are not allowed by gatewayFleets.limits.annotations: " + variables.forbiddenAnnotations.join(" ")'
+    expression: size(variables.forbiddenAnnotations) == 0
   - messageExpression: '"these fields of the pod differ from the chart: " + variables.forbiddenFields.join(" ")'
     expression: variables.kind != "Deployment" || size(variables.forbiddenFields) == 0
   - message: the selector must match only the pods of this Gateway
@@ -2480,20 +2527,23 @@ spec:
       !(variables.kind in ["Deployment", "PodDisruptionBudget", "Service"]) ||
       variables.new.spec.?selector.orValue({}) == (variables.kind == "Service" ? dyn(variables.selector) : dyn({"matchLabels": variables.selector})) ||
       request.operation != "CREATE" && variables.new.spec.?selector == variables.old.spec.?selector
-  - message: the type or class of the Service is not allowed by gatewayFleets
+  - messageExpression: '"the type " + string(variables.new.spec.type) + " is not allowed by gatewayFleets.limits.serviceTypes"'
     expression: >-
       variables.kind != "Service" || variables.isInternal ||
-      variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + ["ClusterIP","LoadBalancer"] &&
-      variables.new.spec.?loadBalancerClass.orValue("") in
-        ["", "example.com/balancer", string(variables.old.?spec.?loadBalancerClass.orValue(""))]
+      variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + ["ClusterIP","LoadBalancer"]
+  - messageExpression: '"the class " + variables.class + " differs from gatewayFleets.service.loadBalancerClass"'
+    expression: >-
+      variables.kind != "Service" || variables.isInternal ||
+      variables.class in [string(variables.old.?spec.?loadBalancerClass.orValue(""))] + ["","example.com/balancer"]
   # Omitting an annotation, a label or the class could make the load balancer public.
-  - message: the internal Service differs from gatewayFleets.service.internal
+  - messageExpression: >-
+      "the internal Service, with the class '" + variables.class + "', differs from gatewayFleets.service.internal"
     expression: >-
       !variables.isInternal || request.operation != "CREATE" &&
         ["annotations", "labels"].all(key, variables.new.metadata[?key] == variables.old.metadata[?key]) &&
         ["type", "loadBalancerClass", "loadBalancerSourceRanges"].all(key, variables.new.spec[?key] == variables.old.spec[?key]) ||
       variables.new.spec.type == "LoadBalancer" &&
-        variables.new.spec.?loadBalancerClass.orValue("") == "example.com/private" &&
+        variables.class in ["example.com/private"] &&
         variables.serviceAnnotations.all(key, variables.new.metadata.?annotations[?key] == variables.serviceAnnotations[?key]) &&
         variables.serviceLabels.all(key, key in variables.labels || variables.new.metadata.?labels[?key] == variables.serviceLabels[?key])
   - message: the source ranges differ from those in gatewayFleets.service
@@ -2538,8 +2588,11 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
-    - {apiGroups: [networking.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [ingresses/status]}
+    - {apiGroups: [networking.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [ingresses/status], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
@@ -2563,8 +2616,11 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
-    - {apiGroups: [admissionregistration.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [validatingwebhookconfigurations]}
+    - {apiGroups: [admissionregistration.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [validatingwebhookconfigurations], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:scalws-system:scalws-controller"
@@ -2660,11 +2716,13 @@ webhooks:
   failurePolicy: Ignore
   sideEffects: None
   timeoutSeconds: 3
-  namespaceSelector:
-    matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: ["shop","blog","scalws-system"]}]
   rules:
   - {apiGroups: [scalws.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [proxyfleets, proxyfleettemplates, routepolicies], scope: Namespaced}
   matchConditions:
+  # AKS edits every namespaceSelector. If the chart set one, the next server-side apply would conflict.
+  - name: watched-namespace
+    expression: >-
+      request.namespace in ["shop","blog","scalws-system"]
   # An upgrade applies the new settings of a release while its old controllers, which may not know them, still run.
   - name: same-release
     expression: >-
@@ -2678,7 +2736,10 @@ webhooks:
   failurePolicy: Ignore
   sideEffects: None
   timeoutSeconds: 3
-  namespaceSelector:
-    matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: ["shop","blog","scalws-system"]}]
   rules:
   - {apiGroups: [networking.k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [ingresses], scope: Namespaced}
+  matchConditions:
+  # AKS edits every namespaceSelector. If the chart set one, the next server-side apply would conflict.
+  - name: watched-namespace
+    expression: >-
+      request.namespace in ["shop","blog","scalws-system"]

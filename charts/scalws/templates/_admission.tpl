@@ -12,6 +12,16 @@
 {{- end -}}
 {{- end -}}
 
+{{/*
+The API server's defaults for the matchConstraints of a policy. They are written out, like the scope of each rule, because the field
+is atomic: with server-side apply, Argo CD would report the stored policy as different.
+*/}}
+{{- define "scalws.matchDefaults" -}}
+matchPolicy: Equivalent
+namespaceSelector: {}
+objectSelector: {}
+{{- end -}}
+
 {{/* A CEL condition: whether `key` matches a list in the format of gatewayFleets.limits.labels. */}}
 {{- define "scalws.isAllowedKey" -}}
 {{- $conditions := list -}}

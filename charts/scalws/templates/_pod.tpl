@@ -9,6 +9,8 @@ account, the name of the CA bundle and the selectors. admission-policy.yaml requ
 {{- if not $shared -}}
   {{- /* The owner of a Gateway chooses its ports, so its pods never use the node's. */ -}}
   {{- $fleet = omit $fleet "hostNetwork" "hostPort" -}}
+  {{- /* The owner also chooses the resources. With the priority of the shared fleet, those pods could preempt any others. */ -}}
+  {{- $fleet = omit $fleet "priorityClassName" -}}
   {{- range $key, $value := deepCopy .Values.gatewayFleets.pod }}{{ $_ := set $fleet $key $value }}{{ end -}}
 {{- end -}}
 {{- if $fleet.hostNetwork -}}
@@ -30,6 +32,13 @@ account, the name of the CA bundle and the selectors. admission-policy.yaml requ
 {{- include "scalws.addTracing" (list . $fleet ($shared | ternary "proxy" "gateway-proxy")) -}}
 {{- /* Users with pods/exec in a Gateway's namespace could read the password, and reset every counter. */ -}}
 {{- if $shared }}{{ include "scalws.addRateLimitStore" (list . $fleet) }}{{ end -}}
+{{- /* The request covers the buffer volume and the logs. GKE Autopilot makes it the limit, which would otherwise be 1 GiB. */ -}}
+{{- $resources := $fleet.resources.scalwsd | default dict -}}
+{{- $requests := $resources.requests | default dict -}}
+{{- if not (or (hasKey $requests "ephemeral-storage") (hasKey ($resources.limits | default dict) "ephemeral-storage")) -}}
+  {{- $_ := set $requests "ephemeral-storage" (printf "%dMi" (add .Values.fleet.requestBufferMiB 128)) -}}
+  {{- $_ = set $resources "requests" $requests -}}
+{{- end -}}
 {{- $image := include "scalws.image" (list . "scalws-proxy" $fleet.image) -}}
 metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
@@ -81,7 +90,7 @@ spec:
     {{- end }}
     {{- end }}
     {{- include "scalws.fields" (list 4 (pick $fleet "livenessProbe" "readinessProbe" "startupProbe")) }}
-    resources: {{- toYaml $fleet.resources.scalwsd | nindent 6 }}
+    resources: {{- toYaml $resources | nindent 6 }}
     securityContext: {{- toYaml $fleet.containerSecurityContext | nindent 6 }}
     volumeMounts:
     - {name: volume, mountPath: /run/scalws}

@@ -59,9 +59,9 @@ metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   failurePolicy: Fail
-  matchConstraints:
+  matchConstraints: {{- include "scalws.matchDefaults" . | nindent 4 }}
     resourceRules:
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [secrets]}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [secrets], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ $controller }}"

@@ -3,6 +3,12 @@
 {{- $name := printf "%s-%s" .Release.Namespace (include "scalws.perGateway" .) -}}
 {{- $pod := include "scalws.admittedPod" . | fromJson -}}
 {{- $internal := include "scalws.internalService" (list "gatewayFleets.service" $values.service) | fromJson -}}
+{{- /* On EKS, a webhook gives a new Service without a class that of the AWS Load Balancer Controller or of Auto Mode. */ -}}
+{{- $defaultClasses := list "" "service.k8s.aws/nlb" "eks.amazonaws.com/nlb" -}}
+{{- $classes := list "" $values.service.loadBalancerClass -}}
+{{- if not $values.service.loadBalancerClass }}{{ $classes = $defaultClasses }}{{ end -}}
+{{- $internalClasses := $defaultClasses -}}
+{{- if and $internal.loadBalancerClass (eq $internal.type "LoadBalancer") }}{{ $internalClasses = list $internal.loadBalancerClass }}{{ end -}}
 # Restricts the controllers to the objects that they create for Gateways, even if their token is stolen. In general, a field must have
 # the value from this chart or stay unchanged, so that the controllers can still update an object that others have edited.
 # The policy has no paramKind: if that CRD were missing, the API server would deny these writes to every user.
@@ -13,13 +19,13 @@ metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   failurePolicy: Fail
-  matchConstraints:
+  matchConstraints: {{- include "scalws.matchDefaults" . | nindent 4 }}
     resourceRules:
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts]}
-    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [services]}
-    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [deployments]}
-    - {apiGroups: [autoscaling], apiVersions: [v2], operations: [CREATE, UPDATE, DELETE], resources: [horizontalpodautoscalers]}
-    - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets]}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [configmaps, secrets, serviceaccounts], scope: "*"}
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [services], scope: "*"}
+    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [deployments], scope: "*"}
+    - {apiGroups: [autoscaling], apiVersions: [v2], operations: [CREATE, UPDATE, DELETE], resources: [horizontalpodautoscalers], scope: "*"}
+    - {apiGroups: [policy], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [poddisruptionbudgets], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "scalws.name" . }}-controller"
@@ -63,6 +69,14 @@ spec:
     expression: >-
       variables.isInternal ? dyn({{ $internal.loadBalancerSourceRanges | default list | toJson }}) :
         dyn({{ $values.service.loadBalancerSourceRanges | default list | toJson }})
+  - {name: class, expression: 'string(variables.new.?spec.?loadBalancerClass.orValue(""))'}
+  # The keys that GKE's webhooks add. Any other value of cloud.google.com/neg could name the endpoint group of another load balancer.
+  - name: platformAnnotations
+    expression: >-
+      variables.kind == "Deployment" ? ["autopilot.gke.io/resource-adjustment", "autopilot.gke.io/warden-version"] :
+      variables.kind == "Service" &&
+        string(variables.new.metadata.?annotations[?"cloud.google.com/neg"].orValue("")).replace(" ", "") == '{"ingress":true}' ?
+        ["cloud.google.com/neg"] : []
   - name: podAnnotations
     expression: >-
       {{ include "scalws.cel" ($pod.metadata.annotations | default dict) }}
@@ -93,6 +107,23 @@ spec:
     expression: >-
       variables.podParts.map(part, (part[0].map(key, key) + part[2].filter(key, !(key in part[0])))
         .filter(key, key != part[3] && part[0][?key] != part[1][?key] && part[0][?key] != part[2][?key]).join(" ")).filter(keys, keys != "")
+  - name: forbiddenLabels
+    expression: >-
+      variables.metadata.map(pair, pair[0].?labels.orValue({}).filter(key, !(
+        pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
+        variables.kind == "Service" && pair[0].labels[?key] == variables.serviceLabels[?key] ||
+        key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
+        !variables.isInternal && !(key in variables.labels) && ({{ include "scalws.isAllowedKey" $values.limits.labels }})
+      )).join(" ")).filter(keys, keys != "")
+  - name: forbiddenAnnotations
+    expression: >-
+      variables.metadata.map(pair, pair[0].?annotations.orValue({}).filter(key, !(
+        pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
+        key in variables.platformAnnotations ||
+        variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
+        variables.kind == "Deployment" && pair[0].annotations[?key] == variables.podAnnotations[?key] ||
+        !variables.isInternal && ({{ include "scalws.isAllowedKey" $values.limits.annotations }})
+      )).join(" ")).filter(keys, keys != "")
   validations:
   # Kubernetes would fill a Secret of type service-account-token with the token of any account in the namespace.
   - message: the only Secret that the controller may write is its CA
@@ -119,20 +150,10 @@ spec:
       variables.metadata.all(pair, pair[0].?finalizers == pair[1].?finalizers) && (request.operation == "CREATE" ?
         size(variables.new.metadata.?ownerReferences.orValue([])) <= 1 :
         variables.new.metadata.?ownerReferences == variables.old.metadata.?ownerReferences)
-  - message: a label is not allowed by gatewayFleets.limits.labels
-    expression: >-
-      variables.metadata.all(pair, pair[0].?labels.orValue({}).all(key,
-        pair[0].labels[?key] == pair[1].?labels[?key] || pair[0].labels[?key] == variables.labels[?key] ||
-        variables.kind == "Service" && pair[0].labels[?key] == variables.serviceLabels[?key] ||
-        key in ["gateway.networking.k8s.io/gateway-name", "gateway.networking.k8s.io/gateway-class-name"] ||
-        !variables.isInternal && !(key in variables.labels) && ({{ include "scalws.isAllowedKey" $values.limits.labels }})))
-  - message: an annotation is not allowed by gatewayFleets.limits.annotations
-    expression: >-
-      variables.metadata.all(pair, pair[0].?annotations.orValue({}).all(key,
-        pair[0].annotations[?key] == pair[1].?annotations[?key] || key.startsWith("scalws.io/") ||
-        variables.kind == "Service" && pair[0].annotations[?key] == variables.serviceAnnotations[?key] ||
-        variables.kind == "Deployment" && pair[0].annotations[?key] == variables.podAnnotations[?key] ||
-        !variables.isInternal && ({{ include "scalws.isAllowedKey" $values.limits.annotations }})))
+  - messageExpression: '"these labels are not allowed by gatewayFleets.limits.labels: " + variables.forbiddenLabels.join(" ")'
+    expression: size(variables.forbiddenLabels) == 0
+  - messageExpression: '"these annotations are not allowed by gatewayFleets.limits.annotations: " + variables.forbiddenAnnotations.join(" ")'
+    expression: size(variables.forbiddenAnnotations) == 0
   - messageExpression: '"these fields of the pod differ from the chart: " + variables.forbiddenFields.join(" ")'
     expression: variables.kind != "Deployment" || size(variables.forbiddenFields) == 0
   - message: the selector must match only the pods of this Gateway
@@ -140,21 +161,24 @@ spec:
       !(variables.kind in ["Deployment", "PodDisruptionBudget", "Service"]) ||
       variables.new.spec.?selector.orValue({}) == (variables.kind == "Service" ? dyn(variables.selector) : dyn({"matchLabels": variables.selector})) ||
       request.operation != "CREATE" && variables.new.spec.?selector == variables.old.spec.?selector
-  - message: the type or class of the Service is not allowed by gatewayFleets
+  - messageExpression: '"the type " + string(variables.new.spec.type) + " is not allowed by gatewayFleets.limits.serviceTypes"'
     expression: >-
       variables.kind != "Service" || variables.isInternal ||
-      variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + {{ append ($values.limits.serviceTypes | default list) $values.service.type | toJson }} &&
-      variables.new.spec.?loadBalancerClass.orValue("") in
-        ["", {{ $values.service.loadBalancerClass | default "" | quote }}, string(variables.old.?spec.?loadBalancerClass.orValue(""))]
+      variables.new.spec.type in [string(variables.old.?spec.?type.orValue(""))] + {{ append ($values.limits.serviceTypes | default list) $values.service.type | toJson }}
+  - messageExpression: '"the class " + variables.class + " differs from gatewayFleets.service.loadBalancerClass"'
+    expression: >-
+      variables.kind != "Service" || variables.isInternal ||
+      variables.class in [string(variables.old.?spec.?loadBalancerClass.orValue(""))] + {{ toJson $classes }}
   # Omitting an annotation, a label or the class could make the load balancer public.
-  - message: the internal Service differs from gatewayFleets.service.internal
+  - messageExpression: >-
+      "the internal Service, with the class '" + variables.class + "', differs from gatewayFleets.service.internal"
     expression: >-
       !variables.isInternal || request.operation != "CREATE" &&
         ["annotations", "labels"].all(key, variables.new.metadata[?key] == variables.old.metadata[?key]) &&
         ["type", "loadBalancerClass", "loadBalancerSourceRanges"].all(key, variables.new.spec[?key] == variables.old.spec[?key])
       {{- with $internal }} ||
       variables.new.spec.type == {{ quote .type }} &&
-        variables.new.spec.?loadBalancerClass.orValue("") == {{ and (eq .type "LoadBalancer") .loadBalancerClass | default "" | quote }} &&
+        variables.class in {{ toJson $internalClasses }} &&
         variables.serviceAnnotations.all(key, variables.new.metadata.?annotations[?key] == variables.serviceAnnotations[?key]) &&
         variables.serviceLabels.all(key, key in variables.labels || variables.new.metadata.?labels[?key] == variables.serviceLabels[?key])
       {{- end }}

@@ -191,4 +191,22 @@ metadata:
   name: {{ include "scalws.name" . }}-controller
   namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "scalws.labels" . | nindent 4 }}
+---
+# Without it, a renewal of the Lease waits in the same queues as the controllers' lists and the requests of other operators.
+apiVersion: flowcontrol.apiserver.k8s.io/v1
+kind: FlowSchema
+metadata:
+  name: {{ .Release.Namespace }}-{{ include "scalws.name" . }}-leader-election
+  labels: {{- include "scalws.labels" . | nindent 4 }}
+spec:
+  priorityLevelConfiguration: {name: leader-election}
+  # After the schemas for the leader elections of Kubernetes itself, at 100 and 200.
+  matchingPrecedence: 250
+  distinguisherMethod: {type: ByUser}
+  rules:
+  - subjects:
+    - kind: ServiceAccount
+      serviceAccount: {name: {{ include "scalws.name" . }}-controller, namespace: {{ quote $.Release.Namespace }}}
+    resourceRules:
+    - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: ["*"], namespaces: [{{ quote $.Release.Namespace }}]}
 {{- end }}

@@ -9,9 +9,9 @@ metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   failurePolicy: Fail
-  matchConstraints:
+  matchConstraints: {{- include "scalws.matchDefaults" . | nindent 4 }}
     resourceRules:
-    - {apiGroups: [networking.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [ingresses/status]}
+    - {apiGroups: [networking.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [ingresses/status], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "scalws.name" . }}-controller"

@@ -1,6 +1,7 @@
 {{- if and .Values.controller.enabled .Values.webhook.enabled -}}
 {{- $service := printf "%s-webhook" (include "scalws.name" .) -}}
 {{- $name := printf "%s-%s" .Release.Namespace $service -}}
+{{- $namespaces := include "scalws.watchedNamespaces" . | fromJsonArray -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -27,17 +28,23 @@ webhooks:
   failurePolicy: Ignore
   sideEffects: None
   timeoutSeconds: {{ $.Values.webhook.timeoutSeconds }}
-  {{- with include "scalws.watchedNamespaces" $ | fromJsonArray }}
-  namespaceSelector:
-    matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}]
-  {{- end }}
   {{- if eq . "ingresses" }}
   rules:
   - {apiGroups: [networking.k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [ingresses], scope: Namespaced}
   {{- else }}
   rules:
   - {apiGroups: [scalws.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [proxyfleets, proxyfleettemplates, routepolicies], scope: Namespaced}
+  {{- end }}
+  {{- if or $namespaces (eq . "fleets") }}
   matchConditions:
+  {{- end }}
+  {{- with $namespaces }}
+  # AKS edits every namespaceSelector. If the chart set one, the next server-side apply would conflict.
+  - name: watched-namespace
+    expression: >-
+      request.namespace in {{ toJson . }}
+  {{- end }}
+  {{- if eq . "fleets" }}
   # An upgrade applies the new settings of a release while its old controllers, which may not know them, still run.
   - name: same-release
     expression: >-
@@ -76,9 +83,9 @@ metadata:
   labels: {{- include "scalws.labels" . | nindent 4 }}
 spec:
   failurePolicy: Fail
-  matchConstraints:
+  matchConstraints: {{- include "scalws.matchDefaults" . | nindent 4 }}
     resourceRules:
-    - {apiGroups: [admissionregistration.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [validatingwebhookconfigurations]}
+    - {apiGroups: [admissionregistration.k8s.io], apiVersions: ["*"], operations: [UPDATE], resources: [validatingwebhookconfigurations], scope: "*"}
   matchConditions:
   - name: controller
     expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:{{ include "scalws.name" . }}-controller"

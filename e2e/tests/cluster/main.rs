@@ -17,6 +17,7 @@ mod ingress;
 mod monitoring;
 mod nightly;
 mod partition;
+mod platforms;
 mod private_files;
 mod serial;
 mod status_accuracy;

@@ -12,11 +12,11 @@ pub(crate) mod scripts;
 
 use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 
 use self::programs::{INGRESS_NGINX, Mode, PEBBLE};
-use crate::{binaries, python, repository};
+use crate::{binaries, python, repository, tools};
 
 /// The end of every subcommand's help.
 const CODES: &str = "Exit codes: 0 done, 1 failed or a prerequisite is missing, 2 invalid arguments.";
@@ -207,6 +207,13 @@ pub(crate) fn build_status_tools() -> Result<()> {
     programs::STATUS_TOOLS.into_iter().try_for_each(|program| build::tool(&go, program))
 }
 
+/// Links the pinned Helm 4, whose server-side apply the tests of the platforms need. The other tests use Helm 3.
+fn link_helm_4() -> Result<()> {
+    let helm = tools::HELM.find()?;
+    ensure!(helm.is_absolute(), "install micromamba, which fetches the pinned version of Helm");
+    build::link(&repository::target().join("cluster"), "helm4", &helm)
+}
+
 /// Installs the Python clients and builds as much of a cluster as this machine can run. Tests that need more report
 /// themselves as not run.
 pub(crate) fn build_for_tests() -> Result<()> {
@@ -218,6 +225,9 @@ pub(crate) fn build_for_tests() -> Result<()> {
     }
     if let Err(why) = machine::go().and_then(|go| build::tool(&go, PEBBLE)) {
         eprintln!("cluster: tests that need Pebble will not run: {why:#}");
+    }
+    if let Err(why) = link_helm_4() {
+        eprintln!("cluster: tests that need Helm 4 will not run: {why:#}");
     }
     let ready = |mode| -> Result<_> {
         machine::require_root()?;

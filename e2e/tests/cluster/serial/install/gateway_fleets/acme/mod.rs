@@ -138,7 +138,7 @@ pub(super) fn three_values_lead_to_certificates_that_outlive_the_release(fixture
     let Some(acme) = Acme::enable(fixture, "ACME through the chart", PebbleOptions::default(), &values)? else {
         return Ok(());
     };
-    // Helm adds the namespaceSelector. Had it reset caBundle too, the leader would have written again.
+    // Helm adds a match condition. Had it reset caBundle too, the leader would have written again.
     ensure!(generation()? == before + 1, "helm upgrade and the controller both changed the webhook");
     let shared = acme.ingress("ingress.test", &json!({}), json!({}))?;
     let own = acme.gateway("shop", "gateway.test", &json!({}), &json!({ "options": { "scalws.io/acme": "true" } }))?;
