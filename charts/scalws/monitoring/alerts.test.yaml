@@ -323,7 +323,7 @@ tests:
       exp_annotations:
         runbook_url: docs/reference/alerts.md#scalwsendpointsstale
         summary: Proxy edge-1 of fleet a/b has had no current endpoints for over a minute.
-        description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
+        description: It may use cluster IPs, which ends session affinity. Run `scalwsctl check`.
   - {alertname: ScalwsEndpointsStale, eval_time: 3m, exp_alerts: []}
 - name: a route with 1% of the traffic is down; a healthy and a nearly idle one do not fire
   interval: 1m

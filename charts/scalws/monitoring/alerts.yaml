@@ -306,7 +306,7 @@ groups:
     annotations:
       runbook_url: docs/reference/alerts.md#scalwsendpointsstale
       summary: Proxy {{ $labels.pod }} of fleet {{ $labels.fleet }} has had no current endpoints for over a minute.
-      description: It forwards to cluster IPs, without session affinity. Run `scalwsctl check`.
+      description: It may use cluster IPs, which ends session affinity. Run `scalwsctl check`.
   - alert: ScalwsProxyNearlyFull
     expr: max by (fleet, resource) (scalwsd_budget_used / scalwsd_budget_limit) >= 0.8
     for: 5m

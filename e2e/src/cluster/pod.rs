@@ -75,7 +75,9 @@ impl Pod {
         if !arguments.contains(&"--listen") {
             command.args(["--listen", "127.0.0.1"]);
         }
-        command.args(["--lease-duration", "3s", "--renew-deadline", "2s", "--retry-period", "500ms"]);
+        if !arguments.contains(&"--lease-duration") {
+            command.args(["--lease-duration", "3s", "--renew-deadline", "2s", "--retry-period", "500ms"]);
+        }
         command.args(arguments).env_remove("KUBECONFIG").env("HOME", dir.path());
         command.env("KUBERNETES_SERVICE_HOST", api.ip().to_string());
         command.env("KUBERNETES_SERVICE_PORT", api.port().to_string());

@@ -19,6 +19,17 @@ pub struct Proxy {
     logs: PathBuf,
 }
 
+/// How a proxy differs from the default.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options<'a> {
+    /// A network namespace for `scalwsd`.
+    pub network: Option<&'a Network>,
+    /// The `SCALWS_LOG` filter.
+    pub log: Option<&'a str>,
+    /// Extra flags of `scalwsd`.
+    pub flags: &'a [&'a str],
+}
+
 impl Proxy {
     /// Starts both processes, which log to `proxy.log`. `ports` are the controllers' enrollment and push ports.
     pub fn start(dir: &Path, controllers: &[String], ports: [u16; 2], ca_file: &Path, token: &str) -> Result<Proxy> {
@@ -47,6 +58,18 @@ impl Proxy {
         token: &str,
         log: Option<&str>,
     ) -> Result<Proxy> {
+        Proxy::start_with(dir, controllers, ports, ca_file, token, Options { network, log, flags: &[] })
+    }
+
+    /// Like [`Self::start`], with options.
+    pub fn start_with(
+        dir: &Path,
+        controllers: &[String],
+        ports: [u16; 2],
+        ca_file: &Path,
+        token: &str,
+        Options { network, log, flags }: Options<'_>,
+    ) -> Result<Proxy> {
         let volume = tempfile::tempdir_in("/dev/shm")?;
         let logs = dir.join("proxy.log");
         let join = volume.path().join("join-token");
@@ -55,7 +78,7 @@ impl Proxy {
         let mut proxy = Proxy { volume, children: Vec::new(), logs };
         let mut scalwsd = Command::new(program("scalwsd")?);
         scalwsd.arg("run").arg("--volume").arg(proxy.volume.path()).arg("--admin").arg(&admin);
-        scalwsd.args(["--access-log", "off"]).envs(log.map(|filter| ("SCALWS_LOG", filter)));
+        scalwsd.args(["--access-log", "off"]).args(flags).envs(log.map(|filter| ("SCALWS_LOG", filter)));
         match network {
             Some(network) => network.run(|| proxy.spawn(scalwsd))?,
             None => proxy.spawn(scalwsd)?,
