@@ -1,5 +1,6 @@
 //! Loads the configuration from the journal or a file and activates it with one atomic swap.
 
+mod error;
 // A workspace build enables the features of the tests, so the feature alone would not keep this out of a release.
 #[cfg(all(feature = "poison", debug_assertions))]
 pub mod poison;
@@ -28,6 +29,7 @@ use crate::listener::Listeners;
 use crate::resource::{Fault, Faults, Keys, list};
 use crate::upstream::dns::Resolver;
 use crate::upstream::member_sets::Members;
+pub use error::{Cause, ReloadError};
 use quarantine::Quarantine;
 use standalone::ConfigFile;
 use state::{Bodies, Builder, Change, State};
@@ -89,32 +91,6 @@ struct Status {
     /// Whether this process has had a configuration without a listener that it cannot read. A later one must not make
     /// it unready, because that would take all serving proxies out of service at once.
     has_read_listeners: bool,
-}
-
-/// The reasons why a whole configuration was rejected. The previous one stays active.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}", .0.join("; "))]
-pub struct ReloadError(pub Vec<String>, pub Cause);
-
-/// What a [`ReloadError`] is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
-    /// The request or the configuration is invalid.
-    Invalid,
-    /// The commit cannot be read from the journal, which the agent can rewrite.
-    Journal,
-}
-
-impl ReloadError {
-    fn invalid(errors: Vec<String>) -> ReloadError {
-        ReloadError(errors, Cause::Invalid)
-    }
-}
-
-impl From<String> for ReloadError {
-    fn from(error: String) -> ReloadError {
-        ReloadError::invalid(vec![error])
-    }
 }
 
 /// A source whose quarantined resources are disabled.
