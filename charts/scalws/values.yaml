@@ -142,7 +142,8 @@ fleet:
     annotations: {}
     labels: {}
     ports: {http: 80, https: 443}
-    # The container ports that the Service sends to. Set https to http if the load balancer terminates TLS.
+    # The container ports that the Service sends to. Set https to http if an HTTP load balancer terminates TLS; for a layer 4 one,
+    # use fleet.settings.tls.offloadedPorts.
     targetPorts: {http: http, https: https}
     # Fixed node ports, such as {http: 30080, https: 30443}.
     nodePorts: {}

@@ -942,6 +942,18 @@ spec:
                       http2:
                         description: Offer HTTP/2 (`use-http2`).
                         type: boolean
+                      offloadedPorts:
+                        description: >-
+                          The public ports on which a layer 4 load balancer terminates TLS. They accept
+                          plain HTTP, which counts as HTTPS. Gateway listeners on them need the protocol
+                          HTTP.
+                        items:
+                          format: int32
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
+                        maxItems: 64
+                        type: array
                       rejectHandshake:
                         description: Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
                         type: boolean
@@ -2139,6 +2151,18 @@ spec:
                       http2:
                         description: Offer HTTP/2 (`use-http2`).
                         type: boolean
+                      offloadedPorts:
+                        description: >-
+                          The public ports on which a layer 4 load balancer terminates TLS. They accept
+                          plain HTTP, which counts as HTTPS. Gateway listeners on them need the protocol
+                          HTTP.
+                        items:
+                          format: int32
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
+                        maxItems: 64
+                        type: array
                       rejectHandshake:
                         description: Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
                         type: boolean

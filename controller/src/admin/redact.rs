@@ -53,6 +53,7 @@ fn listener(options: &mut ListenerOptions) {
         blocked: _,
         forwarded: _,
         public_port: _,
+        tls_offloaded: _,
         tls_versions: _,
         http1_only: _,
         clients: _,

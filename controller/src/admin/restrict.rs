@@ -146,8 +146,8 @@ pub(super) fn resource(loaded: &mut Loaded, own: &str) {
             "see the Events".clone_into(message);
         }
         State::Live(Body::Listener(listener)) => {
-            listener.options =
-                ListenerOptions { public_port: listener.options.public_port, ..ListenerOptions::default() };
+            let ListenerOptions { public_port, tls_offloaded, .. } = listener.options;
+            listener.options = ListenerOptions { public_port, tls_offloaded, ..ListenerOptions::default() };
             listener.default_certificate.iter_mut().for_each(|name| certificate(name, own));
         }
         State::Live(Body::Host(host)) => {

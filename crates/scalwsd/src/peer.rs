@@ -40,9 +40,13 @@ impl Peer {
     /// Returns the original client's address, scheme and port, using forwarded headers if the peer is trusted.
     pub fn first_hop(&self, options: &ForwardingOptions, headers: &HeaderMap) -> Hop {
         let port = self.proxy_protocol_port.or(options.public_port).unwrap_or(self.listener.port);
-        // A load balancer that terminates TLS indicates it only by the port.
-        let https = self.tls || self.proxy_protocol_port == Some(443);
-        options.trust.client(Hop { address: self.client.ip(), https, port }, headers)
+        options.trust.client(Hop { address: self.client.ip(), https: self.is_https(options), port }, headers)
+    }
+
+    /// Returns whether the connection began with TLS, which the proxy or a layer 4 load balancer has terminated.
+    pub(crate) fn is_https(&self, options: &ForwardingOptions) -> bool {
+        // The PROXY protocol indicates TLS only by the port.
+        self.tls || options.tls_offloaded || self.proxy_protocol_port == Some(443)
     }
 
     /// Returns the source of a request from `client` on this connection.

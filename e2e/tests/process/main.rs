@@ -12,6 +12,7 @@ mod host_owners;
 mod hostile_manifests;
 mod lint_cluster;
 mod logins;
+mod offloaded_tls;
 mod poison;
 mod previous_release;
 mod random_edits;

@@ -78,6 +78,11 @@ impl ListenerBody {
         let options = ListenerOptions::default();
         ListenerBody { protocol, unknown_name: UnknownName::Default, default_certificate: None, options }
     }
+
+    /// Returns whether clients use TLS, which the proxy or a load balancer terminates.
+    pub fn is_https(&self) -> bool {
+        self.protocol == ListenerProtocol::Tls || self.options.tls_offloaded
+    }
 }
 
 /// Options for all connections and requests of a listener.
@@ -96,6 +101,9 @@ pub struct ListenerOptions {
     /// The external port, for `X-Forwarded-Port`. Defaults to the listener's port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_port: Option<u16>,
+    /// HTTP only: a load balancer has terminated TLS, so requests count as HTTPS.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tls_offloaded: bool,
     /// TLS only: the allowed versions.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls_versions: TlsVersions,

@@ -37,6 +37,9 @@ fn check_listener(transport: Transport, body: &ListenerBody) -> Result<(), Strin
     if body.protocol != ListenerProtocol::Tls && has_tls_fields {
         return Err("unknownName, defaultCertificate: only a tls listener may have them".to_owned());
     }
+    if body.protocol != ListenerProtocol::Http && body.options.tls_offloaded {
+        return Err("options.tlsOffloaded: only an http listener may have it".to_owned());
+    }
     check_listening(&body.options).map_err(|why| format!("options.{why}"))
 }
 

@@ -8,34 +8,44 @@ use k8s_openapi::jiff::Timestamp;
 use router::Reason;
 use status::display_name;
 
-use super::{Condition, Explainer, Need, Outcome, Stage, StepResult};
+use super::{Condition, Explainer, Need, Outcome, Resources, Stage, StepResult};
 
 const NO_CERTIFICATE: &str = "no valid client certificate";
 
-impl<'a> Explainer<'a> {
+impl Resources {
     /// Selects the listener by scheme. The port only breaks ties, because a Service may map any port to it: the public
     /// port is tried first, then the proxy's own, and then the scheme's default.
-    pub(super) fn listener(&mut self, port: Option<u16>) -> StepResult<(ListenerName, &'a ListenerBody)> {
-        let (http, https) = self.resources.default_ports;
-        let (protocol, scheme, default_port) = if self.request.tls {
-            (ListenerProtocol::Tls, "https", https)
-        } else {
-            (ListenerProtocol::Http, "http", http)
-        };
-        let listeners = self.resources.all().filter_map(|loaded| match (&loaded.name, &loaded.state) {
-            (TypedName::Listener(name), State::Live(Body::Listener(body))) if body.protocol == protocol => {
-                Some((*name, body, &loaded.origin))
-            }
+    pub(super) fn listener(
+        &self,
+        https: bool,
+        port: Option<u16>,
+    ) -> Option<(ListenerName, &ListenerBody, &[ObjectRef])> {
+        let default_port = if https { self.default_ports.1 } else { self.default_ports.0 };
+        let listeners = self.all().filter_map(|loaded| match (&loaded.name, &loaded.state) {
+            (TypedName::Listener(name), State::Live(Body::Listener(body))) => Some((*name, body, &loaded.origin[..])),
             _ => None,
         });
-        let (name, body, origin) = listeners
-            .min_by_key(|(name, body, _)| {
-                let public = body.options.public_port.unwrap_or(name.port);
-                let wanted = port.unwrap_or(default_port);
-                (public != wanted, name.port != wanted, public != default_port)
-            })
-            .ok_or_else(|| Outcome::closed(format!("the fleet has no listener for {scheme}")))?;
-        self.record(Stage::Listener, name, origin, scheme);
+
+        let of_scheme =
+            listeners.filter(|(_, body, _)| body.protocol != ListenerProtocol::Raw && body.is_https() == https);
+        of_scheme.min_by_key(|(name, body, _)| {
+            let public = body.options.public_port.unwrap_or(name.port);
+            let wanted = port.unwrap_or(default_port);
+            (public != wanted, name.port != wanted, public != default_port)
+        })
+    }
+}
+
+impl<'a> Explainer<'a> {
+    /// Selects and records the listener.
+    pub(super) fn listener(&mut self, port: Option<u16>) -> StepResult<(ListenerName, &'a ListenerBody)> {
+        let scheme = if self.https { "https" } else { "http" };
+        let Some((name, body, origin)) = self.resources.listener(self.https, port) else {
+            return Err(Outcome::closed(format!("the fleet has no listener for {scheme}")));
+        };
+
+        let detail = if body.options.tls_offloaded { "https; a load balancer terminates TLS" } else { scheme };
+        self.record(Stage::Listener, name, origin, detail);
         self.blocked = router::Networks::new(&body.options.blocked);
         Ok((name, body))
     }
@@ -124,6 +134,9 @@ impl<'a> Explainer<'a> {
 
     /// Adds the conditions on the client certificate that are checked for each request.
     pub(super) fn certificate_conditions(&mut self, name: &HostName) {
+        if !self.request.tls {
+            return;
+        }
         let (origin, Ok(Body::Host(host))) = self.resources.get(Kind::Host, name) else { return };
         let Some(HostTls::Terminate { client_auth: Some(auth), .. }) = &host.tls else { return };
         if !auth.fail_handshake {

@@ -69,9 +69,12 @@ impl From<EarlyResponse> for Outcome {
 
 /// Explains how a proxy configured with `resources` handles `request`.
 pub fn explain(resources: &Resources, request: &Request) -> Explanation {
+    let port = router::authority(&request.authority).ok().and_then(|(_, port)| port);
+    let is_offloaded = resources.listener(request.tls, port).is_some_and(|(_, body, _)| body.options.tls_offloaded);
     let mut explainer = Explainer {
         resources,
-        request,
+        request: &Request { tls: request.tls && !is_offloaded, ..request.clone() },
+        https: request.tls,
         blocked: Networks::default(),
         steps: Vec::new(),
         conditions: Vec::new(),
@@ -87,7 +90,10 @@ type StepResult<T = ()> = Result<T, Outcome>;
 /// The explanation being built for one request.
 struct Explainer<'a> {
     resources: &'a Resources,
+    /// The request as it reaches the proxy.
     request: &'a Request,
+    /// Whether the client uses TLS, which a load balancer may terminate.
+    https: bool,
     /// The clients that the listener blocks.
     blocked: Networks,
     steps: Vec<Step>,
@@ -165,7 +171,7 @@ impl<'a> Explainer<'a> {
     /// Returns the client, honoring forwarded headers from trusted proxies.
     fn client(&mut self, listener: ListenerName, body: &ListenerBody) -> Hop {
         let port = body.options.public_port.unwrap_or(listener.port);
-        let peer = Hop { address: self.request.peer.to_canonical(), https: self.request.tls, port };
+        let peer = Hop { address: self.request.peer.to_canonical(), https: self.https, port };
         let client = TrustedProxies::new(body.options.forwarded.as_ref()).client(peer, &self.request.headers);
         if client != peer {
             let scheme = if client.https { "https" } else { "http" };

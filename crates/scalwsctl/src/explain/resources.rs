@@ -77,15 +77,16 @@ impl Resources {
 
     /// Returns whether `port` belongs only to listeners of the other scheme.
     pub fn has_other_scheme(&self, port: u16, tls: bool) -> bool {
-        let has = |protocol| {
+        let has = |https| {
             self.all().any(|loaded| match (&loaded.name, &loaded.state) {
                 (TypedName::Listener(name), State::Live(Body::Listener(body))) => {
-                    body.protocol == protocol && (name.port == port || body.options.public_port == Some(port))
+                    let has_port = name.port == port || body.options.public_port == Some(port);
+                    has_port && body.protocol != ListenerProtocol::Raw && body.is_https() == https
                 }
                 _ => false,
             })
         };
-        (has(ListenerProtocol::Tls), has(ListenerProtocol::Http)) == (!tls, tls)
+        has(!tls) && !has(tls)
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Loaded> {

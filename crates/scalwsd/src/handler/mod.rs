@@ -97,8 +97,8 @@ impl Handler {
         telemetry.traffic.record_unreadable();
 
         let client = peer.first_hop(&options.forwarding, &head.headers);
-        let mut record = RequestRecord::new(telemetry, Arc::clone(peer), head, client.address, options.access_log);
-        if let Ok(authority) = validate::check(head, peer.tls) {
+        let mut record = RequestRecord::new(telemetry, Arc::clone(peer), head, client, options.access_log);
+        if let Ok(authority) = validate::check(head, peer.is_https(&options.forwarding)) {
             record.set_authority(&authority);
         }
         record.reason = Some(Reason::BadRequest);
@@ -132,7 +132,7 @@ impl Handler {
         let mut record = self.begin(peer, client, head, &body, charge, options);
 
         let sni_host = routing::sni_host(&snapshot, peer);
-        let authority = match validate_head(head, peer, rejection) {
+        let authority = match validate_head(head, peer.is_https(&options.forwarding), rejection) {
             Ok(authority) => authority,
             Err(rejection) => {
                 let host_options = sni_host.as_ref().map(MatchedHost::options).unwrap_or_default();
@@ -232,7 +232,7 @@ impl Handler {
         charge.begin_request(client.address);
         body.charge_to(charge);
         let telemetry = Arc::clone(&self.proxy.telemetry);
-        let mut record = RequestRecord::new(telemetry, Arc::clone(peer), head, client.address, options.access_log);
+        let mut record = RequestRecord::new(telemetry, Arc::clone(peer), head, client, options.access_log);
         let login_cookies = head.extensions.get().map_or(0, LoginCookies::memory);
         record.head_memory = charge.reserve_head(request_memory(&head.uri, &head.headers) + login_cookies);
         record
@@ -240,10 +240,10 @@ impl Handler {
 }
 
 /// Returns the authority of a request, unless its framing was rejected or its head is malformed.
-fn validate_head(head: &Parts, peer: &Peer, framing: Option<Rejection>) -> Result<Authority, Rejection> {
+fn validate_head(head: &Parts, https: bool, framing: Option<Rejection>) -> Result<Authority, Rejection> {
     match framing {
         Some(rejection) => Err(rejection),
-        None => validate::check(head, peer.tls),
+        None => validate::check(head, https),
     }
 }
 

@@ -128,6 +128,12 @@ impl router::Environment<Routes, Host> for ProxyState<'_, '_> {
 
     fn client_certificate(&mut self, host: &MatchedHost<'_>) -> Result<(), Unrouted> {
         let required = client_auth_of(host);
+        // If a load balancer has terminated TLS, the routes that need a certificate are closed by `tls_only`, as on the
+        // HTTP port. A host that relies on the handshake has no such routes.
+        if !self.peer.tls && !required.is_some_and(ClientAuth::fails_handshake) {
+            return Ok(());
+        }
+
         // A client without SNI has not chosen the catch-all, whose settings must not affect other hosts.
         let ignores_catch_all = self.peer.server_name.is_empty() && required.is_none();
         let of_sni = if ignores_catch_all { None } else { self.request.sni_host.and_then(client_auth_of) };

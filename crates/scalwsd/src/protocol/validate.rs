@@ -35,7 +35,7 @@ impl Rejection {
 
 /// Validates a request head and returns its HTTP authority.
 ///
-/// `tls` describes the actual connection.
+/// `tls` describes the connection, whatever its forwarded headers say.
 ///
 /// # Errors
 /// Fails if the request is malformed or ambiguous. An HTTP/1 connection must then be closed.

@@ -49,6 +49,7 @@ impl ListenerOptions {
                 blocked: Networks::new(&options.blocked),
                 append_forwarded: options.forwarded.as_ref().is_some_and(|forwarded| forwarded.append),
                 public_port: options.public_port,
+                tls_offloaded: options.tls_offloaded,
                 backend_idle_ms: options.backend_idle_ms,
                 underscores: options.underscores_in_headers,
                 request_headers: HeaderEdits::compile(&options.request_headers)?,

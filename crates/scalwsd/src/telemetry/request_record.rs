@@ -1,7 +1,7 @@
 //! Collects data about a request and emits its metrics, access log line and span when it ends.
 
 use std::borrow::Cow;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -9,7 +9,7 @@ use config::{AccessLogFormat, Name, Recording};
 use http::header::{HeaderMap, REFERER, USER_AGENT};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri, Version};
-use router::Reason;
+use router::{Hop, Reason};
 
 use super::Telemetry;
 use super::access_log::{Client, Line, Time, milliseconds, truncate};
@@ -42,7 +42,7 @@ pub struct RequestRecord {
     agent: Option<HeaderValue>,
     /// The values of the headers that the access log is extended with.
     headers: Vec<Option<HeaderValue>>,
-    client: IpAddr,
+    client: Hop,
     format: AccessLogFormat,
     nginx_fields: Option<Box<NginxFields>>,
     span: Option<Box<Span>>,
@@ -99,7 +99,7 @@ impl RequestRecord {
         telemetry: Arc<Telemetry>,
         peer: Arc<Peer>,
         head: &Parts,
-        client: IpAddr,
+        client: Hop,
         format: AccessLogFormat,
     ) -> Box<RequestRecord> {
         telemetry.metrics.requests_active.inc();
@@ -217,7 +217,7 @@ impl RequestRecord {
         let agent = text(self.agent.as_ref());
         let referer = text(self.nginx_fields.as_ref().and_then(|more| more.referer.as_ref()));
         let peer = Client::from(self.peer.client);
-        let direct = peer.address == self.client;
+        let direct = peer.address == self.client.address;
         let target = match self.target.path_and_query() {
             Some(path) if self.version == Version::HTTP_2 || self.target.scheme().is_none() => Cow::from(path.as_str()),
             _ => self.target.to_string().into(),
@@ -225,7 +225,7 @@ impl RequestRecord {
 
         let line = Line {
             time: Time(SystemTime::now() - sample.duration),
-            client: Some(if direct { peer } else { Client { address: self.client, port: None } }),
+            client: Some(if direct { peer } else { Client { address: self.client.address, port: None } }),
             peer: if direct { None } else { Some(peer) },
             port: self.peer.listener.port,
             protocol: match self.version {
@@ -233,7 +233,7 @@ impl RequestRecord {
                 Version::HTTP_10 => "HTTP/1.0",
                 _ => "HTTP/1.1",
             },
-            tls: self.peer.tls,
+            tls: self.client.https,
             method: truncate(self.method.as_str()),
             host: self.authority.as_deref().map_or("", truncate),
             target: truncate(&target),
@@ -299,7 +299,7 @@ impl Drop for RequestRecord {
             // A redirect to a login page is a denial too.
             let is_login = self.reason == Some(Reason::External) && sample.status < 400;
             let status = if is_login { StatusCode::UNAUTHORIZED.as_u16() } else { sample.status };
-            self.telemetry.traffic.record(host, namespace, self.client, status);
+            self.telemetry.traffic.record(host, namespace, self.client.address, status);
         }
 
         if self.format != AccessLogFormat::Off || self.span.is_some() {

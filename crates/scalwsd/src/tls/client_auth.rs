@@ -111,6 +111,11 @@ impl ClientAuth {
         Ok(ClientAuth { config: config.clone(), ca_bundle, subject })
     }
 
+    /// Returns whether a missing or invalid certificate fails the handshake.
+    pub(crate) fn fails_handshake(&self) -> bool {
+        self.config.fail_handshake
+    }
+
     /// Returns a copy that lets every handshake succeed. Requests are still checked.
     pub(crate) fn deferred(&self) -> ClientAuth {
         let config = config::ClientAuth { fail_handshake: false, ..self.config.clone() };

@@ -1,6 +1,6 @@
 //! Tests listener options: trusted proxies, headers, TLS versions and the PROXY protocol.
 
-use config::{Action, HostTls, Kind, ListenerName, ResourceId, RouteAction, ToHttps, UpstreamProtocol};
+use config::{Action, HostTls, Kind, ListenerName, ResourceId, RouteAction, ToHttps, UnknownName, UpstreamProtocol};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 
@@ -90,6 +90,44 @@ async fn forwarded_headers_count_only_from_trusted_peers() {
             "no header stands in for a client certificate"
         );
     }
+}
+
+/// Returns a fixture whose HTTP listener is offloaded, and whose host has these `client_auth` settings there.
+async fn offloaded(client_auth: Option<Value>) -> Fixture {
+    let mut fixture = fixture(json!({})).await;
+    let ca = rcgen::generate_simple_self_signed(["ca.example".to_owned()]).unwrap().cert.pem();
+    let client_auth = client_auth.map(|mut settings| {
+        settings["caBundle"] = json!(fixture.write_key(&ca));
+        serde_json::from_value(settings).unwrap()
+    });
+    let tls = HostTls::Terminate { certificates: Vec::new(), fallback: UnknownName::Default, client_auth };
+
+    let id = ResourceId { kind: Kind::Listener, name: ListenerName::tcp(fixture.http).to_name() };
+    let body = json!({"protocol": "http", "options": {"tlsOffloaded": true, "publicPort": 443, "hsts": "max-age=9"}});
+    let edits = [raw(id, None, &body.to_string()), host(fixture.http, "a.example", Some(tls))];
+    assert_eq!(fixture.commit(edits).await.not_live, []);
+    fixture
+}
+
+#[tokio::test]
+async fn plain_http_on_an_offloaded_listener_counts_as_https() {
+    let fixture = offloaded(None).await;
+    let reply = fetch(&fixture, "/secure", "X-Forwarded-Proto: http\r\nX-Forwarded-For: 6.6.6.6\r\n").await;
+    assert_eq!(reported(&reply), "127.0.0.1|https|a.example|443||127.0.0.1||");
+    assert_eq!(reply.header("strict-transport-security"), Some("max-age=9"));
+    assert_eq!(fetch(&fixture, "/moved", "").await.header("location"), Some("https://a.example/app"));
+    assert_eq!(fetch(&fixture, "https://a.example/secure", "").await.status, 200);
+    assert_eq!(fetch(&fixture, "http://a.example/secure", "").await.status, 400);
+}
+
+#[tokio::test]
+async fn what_requires_a_client_certificate_is_closed_on_an_offloaded_listener() {
+    let forged = "Ssl-Client-Verify: SUCCESS\r\n";
+    assert_eq!(fetch(&offloaded(Some(json!({}))).await, "/strict", forged).await.status, 403);
+    assert_eq!(fetch(&offloaded(Some(json!({"failHandshake": true}))).await, "/", forged).await.status, 421);
+
+    let optional = fetch(&offloaded(Some(json!({"verify": "optional"}))).await, "/", forged).await;
+    assert_eq!((optional.status, optional.upstream_header("ssl-client-verify")), (200, Vec::new()));
 }
 
 #[tokio::test]

@@ -54,6 +54,7 @@ pub(super) fn listeners(
             FleetProtocol::Udp => udp.clone(),
         };
         body.options.blocked = blocked.to_vec();
+        body.options.tls_offloaded = ports.is_offloaded(port);
         body.options.public_port = (public != container).then_some(public);
         let id = ResourceId { kind: Kind::Listener, name: port.listener().to_name() };
         Envelope::with_body(id, Vec::new(), None, &Body::Listener(body))

@@ -68,7 +68,9 @@ pub(crate) struct FleetPorts {
     /// The HTTP port, the HTTPS port, and then the extra ports. Empty for a Gateway's own fleet.
     pub(crate) offered: Vec<Port>,
     opening: Opening,
-    /// Reports the extra ports that are ignored.
+    /// The public ports on which a load balancer terminates TLS.
+    offloaded: Vec<u16>,
+    /// Reports the extra and offloaded ports that are ignored.
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -92,12 +94,42 @@ impl FleetPorts {
                 offered.push(Port { public, container, protocol });
             }
         }
-        FleetPorts { offered, opening: if opens_ports { Opening::Locally } else { Opening::Never }, findings }
+        let opening = if opens_ports { Opening::Locally } else { Opening::Never };
+        FleetPorts { offered, opening, offloaded: Vec::new(), findings }
     }
 
     /// Returns the ports of a Gateway's own fleet, which has only those that listeners ask for.
     pub(crate) fn on_request() -> FleetPorts {
-        FleetPorts { offered: Vec::new(), opening: Opening::InService, findings: Vec::new() }
+        FleetPorts { offered: Vec::new(), opening: Opening::InService, offloaded: Vec::new(), findings: Vec::new() }
+    }
+
+    /// Applies `tls.offloadedPorts`. An offered HTTPS port among them becomes an HTTP port.
+    pub(crate) fn with_offloaded(mut self, ports: &[u16]) -> FleetPorts {
+        for (at, &written) in ports.iter().enumerate() {
+            match self.find(Transport::Tcp, written) {
+                Some(port @ Port { protocol: FleetProtocol::Http | FleetProtocol::Https, .. }) => {
+                    self.offloaded.push(port.public);
+                    for offered in self.offered.iter_mut().filter(|offered| **offered == port) {
+                        offered.protocol = FleetProtocol::Http;
+                    }
+                }
+                None if self.opening != Opening::Never => self.offloaded.push(written),
+                _ => {
+                    let message = format!(
+                        "the fleet has no HTTP or HTTPS port {written}, so it is ignored; use a port of the Service, \
+                         not of the container"
+                    );
+                    let field = format!("spec.settings.tls.offloadedPorts[{at}]");
+                    self.findings.push(Finding::warning(Reason::SettingInvalid, field, message));
+                }
+            }
+        }
+        self
+    }
+
+    /// Returns whether the plain HTTP on `port` counts as HTTPS.
+    pub(crate) fn is_offloaded(&self, port: Port) -> bool {
+        port.protocol == FleetProtocol::Http && self.offloaded.contains(&port.public)
     }
 
     /// Returns the HTTPS port that also serves Ingresses.

@@ -44,6 +44,10 @@ pub struct TlsSettings {
     pub default_certificate: Option<String>,
     /// Order ACME certificates, if the controller has a directory. Set it to false if the CA cannot reach the fleet.
     pub acme: bool,
+    /// The public ports on which a layer 4 load balancer terminates TLS. They accept plain HTTP, which counts as HTTPS.
+    /// Gateway listeners on them need the protocol HTTP.
+    #[schemars(length(max = 64), inner(range(min = 1)))]
+    pub offloaded_ports: Vec<u16>,
     /// Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
     pub reject_handshake: bool,
     /// The allowed TLS versions (`ssl-protocols`).
@@ -65,7 +69,14 @@ impl TlsSettings {
 impl Default for TlsSettings {
     fn default() -> TlsSettings {
         let versions = vec![TlsVersion::Tls12, TlsVersion::Tls13];
-        TlsSettings { default_certificate: None, acme: true, reject_handshake: false, versions, http2: true }
+        TlsSettings {
+            default_certificate: None,
+            acme: true,
+            offloaded_ports: Vec::new(),
+            reject_handshake: false,
+            versions,
+            http2: true,
+        }
     }
 }
 

@@ -36,6 +36,8 @@ pub struct ForwardingOptions {
     pub append_forwarded: bool,
     /// The port that clients use, if it differs from the listening port.
     pub public_port: Option<u16>,
+    /// Whether a load balancer has terminated TLS, so that plain requests count as HTTPS.
+    pub tls_offloaded: bool,
     /// Whether headers with `_` in their names are forwarded.
     pub underscores: bool,
     /// The idle timeout of connections to members, unless it is the default.

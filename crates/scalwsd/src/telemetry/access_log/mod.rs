@@ -64,7 +64,7 @@ pub struct Line<'a> {
     pub port: u16,
     /// `HTTP/1.0`, `HTTP/1.1`, `HTTP/2.0`, or `TCP`, `TLS` or `UDP` for a stream.
     pub protocol: &'a str,
-    /// Whether the connection used TLS.
+    /// Whether the client used TLS, possibly to a load balancer.
     pub tls: bool,
     /// The request method.
     pub method: &'a str,

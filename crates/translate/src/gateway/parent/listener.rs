@@ -104,9 +104,11 @@ fn parse(
         Namespaces::read(allowed.namespaces.as_ref(), Namespaces::Same, &namespaces_field);
     let (kinds, invalid_kind) = kinds(field, &allowed.kinds, mode.map_or(&[], ListenerMode::route_kinds));
     let is_https = mode == Some(ListenerMode::Https);
-    let validation =
-        if is_https { frontend.and_then(|(namespace, tls)| validation(namespace, tls, spec.port)) } else { None };
-    let problems = [port.as_ref().err(), domain.as_ref().err(), invalid_namespaces.as_ref()];
+    let of_port = frontend.and_then(|(namespace, tls)| validation(namespace, tls, spec.port));
+    let is_offloaded = matches!((&port, ports), (Ok(Some((port, _))), Some(ports)) if ports.is_offloaded(*port));
+    let unverifiable = if is_offloaded { unverifiable(field, spec.port, of_port.as_ref()) } else { None };
+    let validation = if is_https { of_port } else { None };
+    let problems = [port.as_ref().err(), domain.as_ref().err(), invalid_namespaces.as_ref(), unverifiable.as_ref()];
     let problem = problems.into_iter().flatten().next().cloned();
     let port = port.ok().flatten();
     let tls = if mode.is_some_and(ListenerMode::terminates_tls) { spec.tls.as_ref() } else { None };
@@ -158,6 +160,14 @@ fn port(
     let Some(ports) = ports else { return Ok(None) };
     match ports.find(protocol.transport(), spec.port) {
         Some(port) if port.protocol.is_compatible(protocol) => Ok(Some((port, true))),
+        Some(port) if ports.is_offloaded(port) => {
+            let message = format!(
+                "a load balancer terminates TLS on port {}; use the protocol HTTP without tls, which counts as HTTPS \
+                 there",
+                spec.port
+            );
+            Err(Finding::new(ConditionReason::ProtocolConflict, format!("{field}.protocol"), message))
+        }
         Some(port) => Err(protocol_conflict(field, spec.port, port.protocol)),
         None => match ports.open(protocol, spec.port) {
             Ok(port) => Ok(Some((port, false))),
@@ -201,6 +211,23 @@ pub(super) fn validation(namespace: &str, tls: &FrontendTls, port: u16) -> Optio
         reference.namespace.get_or_insert_with(|| namespace.to_owned());
     }
     Some((Arc::new(validation), field))
+}
+
+/// Refuses a listener on an offloaded port if its Gateway requires client certificates there.
+fn unverifiable(
+    field: &str,
+    port: u16,
+    validation: Option<&(Arc<FrontendValidation>, String)>,
+) -> Option<Finding<ConditionReason>> {
+    let (validation, settings) = validation?;
+    if validation.mode.as_deref() == Some("AllowInsecureFallback") {
+        return None;
+    }
+    let message = format!(
+        "the Gateway's {settings} requires client certificates, but a load balancer terminates TLS on port {port}; use \
+         an HTTPS listener on another port"
+    );
+    Some(Finding::unsupported(format!("{field}.port"), message))
 }
 
 /// Finds a setting that cannot be honored. Ignoring it could admit requests that it would deny.

@@ -75,18 +75,19 @@ impl Builder<'_> {
         if chosen.is_none() && self.may_redirect_forever() {
             let message = format!(
                 "force-ssl-redirect applies to {domain}, which has no TLS; a load balancer that terminates TLS \
-                 causes a redirect loop unless it is in spec.settings.forwarded.trustedProxies of the ProxyFleet"
+                 causes a redirect loop unless the ProxyFleet has it in spec.settings.forwarded.trustedProxies, or its \
+                 port in tls.offloadedPorts"
             );
             self.report(Finding::note(Reason::RedirectedToHttps, "spec.tls", message));
         }
     }
 
-    /// Returns whether HTTP is always redirected while no proxy is trusted to report that the client used HTTPS.
+    /// Returns whether HTTP is always redirected while nothing can report that the client used HTTPS.
     fn may_redirect_forever(&self) -> bool {
-        let settings =
-            self.rules.map(|rules| &rules.settings).filter(|settings| settings.proxy_protocol_source_ranges.is_empty());
-        self.parsed.annotations.routing.force_ssl_redirect
-            && settings.is_some_and(|s| s.forwarded.trusted_proxies.is_empty() || s.forwarded.address_only)
+        let Some(settings) = self.rules.map(|rules| &rules.settings) else { return false };
+        let trusts_scheme = !settings.forwarded.trusted_proxies.is_empty() && !settings.forwarded.address_only;
+        let knows_port = !settings.proxy_protocol_source_ranges.is_empty() || !settings.tls.offloaded_ports.is_empty();
+        self.parsed.annotations.routing.force_ssl_redirect && !trusts_scheme && !knows_port
     }
 
     /// Returns the routes that get a match. In the owning namespace, the router picks the winner by order key, so a new

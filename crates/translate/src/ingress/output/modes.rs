@@ -177,6 +177,29 @@ impl Builder<'_> {
             self.report_passthrough(site, passing);
         }
         self.report_app_root(site);
+        self.report_offloaded_tls(site);
+    }
+
+    /// Reports the annotations that need the client's handshake, if a load balancer terminates TLS.
+    fn report_offloaded_tls(&mut self, site: ServedHost<'_>) {
+        let Some(rules) = self.rules else { return };
+        if !rules.settings.tls.offloaded_ports.contains(&rules.https_port) {
+            return;
+        }
+
+        let why = format!(
+            "a load balancer terminates TLS on port {}; use a fleet without tls.offloadedPorts",
+            rules.https_port
+        );
+        if self.resolved.client_auth.is_some() {
+            let what =
+                format!("host {} gets no client certificates, and returns 403 if it requires them: {why}", site.name);
+            self.report_annotation("auth-tls-secret", Finding::warning, Reason::TlsModeConflict, &what);
+        }
+        if self.parsed.annotations.routing.passthrough {
+            let what = format!("host {} gets HTTP requests instead of TLS connections: {why}", site.name);
+            self.report_annotation("ssl-passthrough", Finding::warning, Reason::TlsModeConflict, &what);
+        }
     }
 
     fn report_passthrough(&mut self, site: ServedHost<'_>, passing: &NamespacedName) {
