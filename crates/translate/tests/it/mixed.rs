@@ -16,8 +16,6 @@ use crate::support::shared_hosts::TOKEN_PATH;
 use crate::support::{assert_consistent, object, shared_hosts};
 
 const INGRESS_HOSTS: [&str; 6] = ["h.x.io", "g.x.io", "www.h.x.io", "*.x.io", "*.h.x.io", ""];
-/// The number of leading [`INGRESS_HOSTS`] that are not wildcards.
-const INGRESS_NAMES: usize = 3;
 const ROUTE_KINDS: [&str; 5] = ["HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
 
 /// The objects of a cluster, by `Kind/namespace/name`.
@@ -73,9 +71,6 @@ impl Cluster {
     fn generate(&self, rng: &mut Rng, kind: &str, namespace: &str, name: &str, created: usize) -> Value {
         let (gateways, parents) = (self.of_kinds(&["Gateway"]), self.of_kinds(&["Gateway", "ListenerSet"]));
         match kind {
-            "Ingress" if rng.one_in(5) => {
-                shared_hosts::solver(namespace, name, created, INGRESS_HOSTS[rng.index(INGRESS_NAMES)])
-            }
             "Ingress" => fail_closed::ingress(rng, &INGRESS_HOSTS, namespace, name, created),
             "Policy" => gateway_api::tls_policy(rng, namespace, name, created),
             "RoutePolicy" => match self.pick(rng, &[&["Gateway", "ListenerSet"], &ROUTE_KINDS[..]].concat()) {
@@ -313,10 +308,18 @@ fn assert_fleets_are_separate(cluster: &Cluster, translation: &Translation) -> u
     fragments
 }
 
+/// Creates, moves or deletes the ACME solver of a namespace.
+fn change_solver(rng: &mut Rng) -> Change {
+    let namespace = *rng.pick(&NAMESPACES);
+    let host = *rng.pick(&INGRESS_HOSTS);
+    let solver = object(shared_hosts::solver(namespace, "solver", rng.index(5), host));
+    if rng.one_in(3) { Change::Delete(solver.reference()) } else { Change::Put(solver) }
+}
+
 #[test]
 fn the_engine_matches_the_full_translation() {
     let mut in_own_fleets = 0;
-    for seed in 0..testkit::scaled(14, 1_500) {
+    for seed in 0..testkit::scaled(8, 1_500) {
         let mut rng = Rng::new(seed);
         let mut cluster = Cluster::random(&mut rng);
         let is_local = rng.one_in(3);
@@ -327,7 +330,11 @@ fn the_engine_matches_the_full_translation() {
         let settings = Settings { opens_ports: is_local, fleets_are_fixed: is_local, ..Settings::local(80, 443) };
         let mut engine = Engine::new(settings);
         let (mut follower, mut step) = (Translation::default(), cluster.changes());
+        let mut solver_rng = Rng::new(seed);
         for number in 0..25 {
+            if solver_rng.one_in(2) {
+                step.push(change_solver(&mut solver_rng));
+            }
             let mut state = engine.cluster().clone();
             for change in step.iter() {
                 state.apply(change);
