@@ -50,6 +50,7 @@ impl LastGood {
     }
 }
 
+/// The digest of rolled-back settings is stored, so a new field must not be serialized while it has its default.
 fn digest(settings: &ProxySettings) -> Digest {
     Digest::of(&serde_json::to_vec(settings).unwrap_or_default())
 }

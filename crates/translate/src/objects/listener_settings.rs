@@ -46,6 +46,7 @@ pub struct TlsSettings {
     pub acme: bool,
     /// The public ports on which a layer 4 load balancer terminates TLS. They accept plain HTTP, which counts as HTTPS.
     /// Gateway listeners on them need the protocol HTTP.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(range(min = 1)))]
     pub offloaded_ports: Vec<u16>,
     /// Reject TLS handshakes for unknown server names (`ssl-reject-handshake`).
