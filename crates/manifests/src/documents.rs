@@ -173,11 +173,15 @@ fn split_at_markers(text: &str) -> Vec<(usize, &str)> {
     let mut start = 0;
     let mut start_line = 1;
     let mut offset = 0;
+    let mut follows_marker = false;
     for (index, line) in text.split_inclusive('\n').enumerate() {
         let marker = strip_bom(line)
             .strip_prefix("---")
             .is_some_and(|rest| rest.is_empty() || rest.starts_with([' ', '\t', '\r', '\n']));
-        if marker && offset > start {
+        // Files that were joined with `---` have their byte order marks after the markers.
+        let begins_file = follows_marker && line.starts_with('\u{feff}');
+        follows_marker = marker;
+        if (marker || begins_file) && offset > start {
             out.push((start_line, strip_bom(&text[start..offset])));
             start = offset;
             start_line = index + 1;
@@ -195,7 +199,8 @@ fn strip_bom(text: &str) -> &str {
 
 /// Returns whether a document contains only comments, directives and markers.
 fn is_blank(chunk: &str) -> bool {
-    chunk.lines().all(|line| {
+    // A carriage return alone also ends a comment (YAML 1.2, section 5.4).
+    chunk.split(['\n', '\r']).all(|line| {
         let line = line.trim();
         line.is_empty() || line == "---" || line == "..." || line.starts_with('#') || line.starts_with('%')
     })
@@ -257,6 +262,17 @@ mod tests {
 
     /// Parsing panics on a document that contains this.
     pub(crate) const PANICS: &str = "panics-in-a-test";
+
+    #[test]
+    fn a_comment_that_ends_with_a_carriage_return_does_not_hide_its_document() {
+        assert_eq!(values(b"# about A\rkind: A\r"), [Ok(serde_json::json!({"kind": "A"}))]);
+    }
+
+    #[test]
+    fn files_with_a_byte_order_mark_may_be_joined_with_markers() {
+        let values = values("\u{feff}kind: A\r\n---\n\u{feff}kind: B\r\n\u{feff}---\r\nkind: C\r\n".as_bytes());
+        assert_eq!(values, ["A", "B", "C"].map(|kind| Ok(serde_json::json!({ "kind": kind }))));
+    }
 
     #[test]
     fn a_panic_affects_only_its_document() {

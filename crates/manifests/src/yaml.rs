@@ -18,6 +18,8 @@ const MIN_PER_BYTE: usize = 4;
 const MIN_BYTES_PER_NODE: usize = 4;
 /// The maximum nesting of lists and mappings.
 const MAX_DEPTH: usize = 64;
+/// The maximum length of the `apiVersion` and `kind` of a typed list together, because each item gets a copy of both.
+const MAX_ITEM_TYPE_BYTES: usize = 128;
 
 /// Parses the objects in `text`, which is part of a file of `file_len` bytes. Like `kubectl apply`, skips empty
 /// documents and flattens lists.
@@ -67,21 +69,32 @@ fn parse(text: &str, file_len: usize) -> Result<Vec<Node>, ManifestError> {
 
 /// Adds an object, or the items of a list at any depth.
 fn push_flat(mut document: Value, objects: &mut Vec<Value>) {
-    let item_kind = document["kind"].as_str().and_then(|kind| kind.strip_suffix("List")).map(str::to_owned);
-    let api_version = document["apiVersion"].clone();
-    let (Some(item_kind), Some(Value::Array(items))) = (item_kind, document.get_mut("items")) else {
-        objects.push(document);
-        return;
+    let is_list = document["kind"].as_str().is_some_and(|kind| kind.ends_with("List"));
+    let items = match document.get_mut("items") {
+        Some(Value::Array(items)) if is_list => std::mem::take(items),
+        _ => return objects.push(document),
     };
 
-    for mut item in items.drain(..) {
+    let item_type = item_type(&document);
+    for mut item in items {
         // The API server omits both fields from the items of a typed list, such as IngressList.
-        if item.is_object() && item["kind"].is_null() && item["apiVersion"].is_null() && !item_kind.is_empty() {
-            item["kind"] = item_kind.as_str().into();
-            item["apiVersion"] = api_version.clone();
+        let lacks_type = item["metadata"].is_object() && item["kind"].is_null() && item["apiVersion"].is_null();
+        if lacks_type && let Some((api_version, kind)) = item_type {
+            item["apiVersion"] = api_version.into();
+            item["kind"] = kind.into();
         }
         push_flat(item, objects);
     }
+}
+
+/// Returns the `apiVersion` and `kind` of the items of a typed list.
+fn item_type(list: &Value) -> Option<(&str, &str)> {
+    let api_version = list["apiVersion"].as_str()?;
+    let kind = list["kind"].as_str()?.strip_suffix("List")?;
+    if kind.is_empty() || api_version.len() + kind.len() > MAX_ITEM_TYPE_BYTES {
+        return None;
+    }
+    Some((api_version, kind))
 }
 
 /// Replaces the messages of the parser that quote the file, name a Rust type or do not say what to write.
@@ -162,9 +175,23 @@ mod tests {
 
     #[test]
     fn the_items_of_a_typed_list_get_its_kind_at_any_depth() {
-        let file = "{kind: List, items: [{kind: IngressList, apiVersion: x/v1, items: [{a: 1}, {kind: B}]}, {c: 2}]}";
-        let typed = json!({"apiVersion": "x/v1", "kind": "Ingress", "a": 1});
-        assert_eq!(values(file).unwrap(), [typed, json!({"kind": "B"}), json!({"c": 2})]);
+        let inner = "{kind: IngressList, apiVersion: x/v1, items: [{metadata: {}}, {kind: B}]}";
+        let file = format!("{{kind: List, apiVersion: v1, items: [{inner}, {{metadata: {{}}}}]}}");
+        let typed = json!({"apiVersion": "x/v1", "kind": "Ingress", "metadata": {}});
+        assert_eq!(values(&file).unwrap(), [typed, json!({"kind": "B"}), json!({"metadata": {}})]);
+    }
+
+    #[test]
+    fn a_typed_list_copies_no_long_type_and_fills_no_empty_item() {
+        let long = "x".repeat(MAX_ITEM_TYPE_BYTES);
+        for list in [
+            json!({"apiVersion": long, "kind": "IngressList", "items": [{"metadata": {}}]}),
+            json!({"apiVersion": [long], "kind": "IngressList", "items": [{"metadata": {}}]}),
+            json!({"apiVersion": "v1", "kind": format!("{long}List"), "items": [{"metadata": {}}]}),
+            json!({"apiVersion": "v1", "kind": "ServiceList", "items": [{}]}),
+        ] {
+            assert_eq!(json!(values(&list.to_string()).unwrap()), list["items"]);
+        }
     }
 
     #[test]

@@ -323,6 +323,8 @@ fn is_manifest(value: &Value) -> bool {
 
 /// Returns whether unparsable text may be a manifest, or values that configure an Ingress.
 fn may_matter(source: &str) -> bool {
+    // UTF-16 without a byte order mark is read as UTF-8, with a NUL between the letters.
+    let source = source.replace('\0', "");
     ["kind:", "\"kind\"", "apiVersion", "ingress", "parentRefs"].iter().any(|word| source.contains(word))
 }
 

@@ -593,3 +593,11 @@ fn a_bare_list_of_objects_is_an_error_that_says_how_to_print_them() {
     let report = examine_texts(&[r#"[{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}}]"#]);
     assert!(!report.is_good() && text(&report).contains("jq '.items[]'"), "{report:?}");
 }
+
+#[test]
+fn a_manifest_in_utf_16_without_a_byte_order_mark_is_an_error() {
+    let manifest = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\n";
+    let little_endian: String = manifest.chars().flat_map(|letter| [letter, '\0']).collect();
+    let repository = Repository::from_texts(&[("web.yaml", &little_endian)]);
+    assert_eq!((repository.errors.len(), repository.other_files), (1, 0));
+}
