@@ -31,6 +31,13 @@ pub(super) fn from_variables(server: &Uri, variable: impl Fn(&str) -> Option<Str
 /// Parses the URL of a proxy, whose scheme defaults to `http`. The error omits the URL, which may contain a password.
 pub(super) fn parse(setting: &str, url: &str) -> Result<Uri, String> {
     let url = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
+
+    // These characters end the authority, so a part of the credentials would be taken for the host, and printed.
+    let credentials = url.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
+    if credentials.is_some_and(|(credentials, _)| credentials.contains(['/', '?', '#'])) {
+        return Err(format!("the credentials in {setting} contain /, ? or #; write %2F, %3F or %23 instead"));
+    }
+
     let parsed: Option<Uri> = url.parse().ok();
     parsed.filter(|url| matches!(url.scheme_str(), Some("http" | "https" | "socks5" | "socks5h"))).ok_or_else(|| {
         format!("{setting} must be a URL such as http://HOST:PORT, https://HOST:PORT or socks5://HOST:PORT")
@@ -55,4 +62,20 @@ fn exempts(entry: &str, host: &str, port: u16) -> bool {
         return host.ends_with(&format!(".{domain}"));
     }
     host == without_port || host.ends_with(&format!(".{without_port}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_part_of_a_password_becomes_the_host_of_the_proxy() {
+        for password in ["a@hunter2/b", "a@hunter2?b", "a@hunter2#b"] {
+            let error = parse("HTTPS_PROXY", &format!("http://ann:{password}@proxy.test:3128")).unwrap_err();
+            assert!(error.contains("%2F") && !error.contains("hunter2"), "{error}");
+        }
+
+        let encoded = parse("HTTPS_PROXY", "ann:a%40hunter2%2Fb@proxy.test:3128/").unwrap();
+        assert_eq!(encoded.host(), Some("proxy.test"));
+    }
 }
