@@ -256,7 +256,7 @@ pub struct Budget {
 impl Budget {
     /// The default of `namespaceBytes`, which holds 10,000 routes with a certificate each.
     pub const NAMESPACE_BYTES: u64 = 128 << 20;
-    /// The default of `fleetBytes`, which holds 50,000 routes and fits the memory limits of the chart.
+    /// The default of `fleetBytes`, which holds 50,000 routes without certificates and fits the chart's memory limits.
     pub const FLEET_BYTES: u64 = 512 << 20;
 
     /// Returns the budget of a namespace.
