@@ -10,6 +10,7 @@ mod kind;
 mod label_selector;
 mod listener_settings;
 mod meta;
+mod named_fields;
 mod nulls;
 mod policy_external_auth;
 mod policy_forwarding;

@@ -6,6 +6,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_path_to_error::Segment;
 
+use super::named_fields::NamedFields;
+
 type SerdeError = serde_path_to_error::Error<serde_json::Error>;
 
 /// The range of each integer type, by the name that serde gives it.
@@ -66,7 +68,7 @@ impl Expected {
             "a boolean" => Expected::Boolean,
             "f64" => Expected::Described("a number without quotes".to_owned()),
             "a sequence" => Expected::List,
-            "a map" | "fewer elements in array" => Expected::Mapping,
+            "a map" => Expected::Mapping,
             "string or map" | "map with a single key" | "unit" => Expected::Name,
             _ if expected.starts_with("struct ") => Expected::Mapping,
             _ => Expected::Described(expected.to_owned()),
@@ -106,39 +108,26 @@ fn quantity(field: &str) -> String {
 
 /// Deserializes `value`, or describes its first field that does not fit.
 pub(super) fn deserialize<T: DeserializeOwned>(value: &Value) -> Result<T, TypeError> {
-    let first_error = |value: &Value| serde_path_to_error::deserialize::<_, T>(value).err();
-    serde_path_to_error::deserialize(value).map_err(|error| describe(value, &precise(value, error, first_error)))
+    let first_error = |value: &Value| serde_path_to_error::deserialize::<_, T>(NamedFields(value)).err();
+    serde_path_to_error::deserialize(NamedFields(value))
+        .map_err(|error| describe(value, &with_names(value, error, first_error)))
 }
 
-/// Returns the error that names the mistake, which is not always the first one of serde.
-///
-/// serde reads a list in place of a mapping by position, and then fails somewhere inside the list. An empty string in
-/// that place makes serde say what the place takes, including the names of an enumeration.
-fn precise(root: &Value, error: SerdeError, first_error: fn(&Value) -> Option<SerdeError>) -> SerdeError {
-    let with_empty_string = |pointer: &str| {
-        let mut probe = root.clone();
-        *probe.pointer_mut(pointer)? = "".into();
-        first_error(&probe)
-    };
+/// Returns an error that lists the names of an enumeration, which serde does only if the value is a string.
+fn with_names(root: &Value, error: SerdeError, first_error: fn(&Value) -> Option<SerdeError>) -> SerdeError {
+    if !matches!(Expected::of(&error), Expected::Name) {
+        return error;
+    }
 
-    let pointers = pointers(&error);
-    for pointer in pointers.iter().filter(|pointer| root.pointer(pointer).is_some_and(Value::is_array)) {
-        if let Some(outer) = with_empty_string(pointer)
-            && matches!(Expected::of(&outer), Expected::Mapping)
-        {
-            return outer;
-        }
-    }
-    if matches!(Expected::of(&error), Expected::Name) {
-        return pointers.last().and_then(|pointer| with_empty_string(pointer)).unwrap_or(error);
-    }
-    error
+    let mut probe = root.clone();
+    let Some(field) = probe.pointer_mut(&pointer(&error)) else { return error };
+    *field = "".into();
+    first_error(&probe).unwrap_or(error)
 }
 
-/// Returns the JSON pointers (RFC 6901) to the field of an error and to its ancestors, outermost first.
-fn pointers(error: &SerdeError) -> Vec<String> {
+/// Returns the JSON pointer (RFC 6901) to the field of an error.
+fn pointer(error: &SerdeError) -> String {
     let mut pointer = String::new();
-    let mut all = vec![pointer.clone()];
     for segment in error.path() {
         let token = match segment {
             Segment::Seq { index } => index.to_string(),
@@ -146,15 +135,14 @@ fn pointers(error: &SerdeError) -> Vec<String> {
             Segment::Enum { .. } | Segment::Unknown => break,
         };
         pointer = format!("{pointer}/{token}");
-        all.push(pointer.clone());
     }
-    all
+    pointer
 }
 
 fn describe(root: &Value, error: &SerdeError) -> TypeError {
     let expected = Expected::of(error);
     let path = error.path().to_string();
-    let value = pointers(error).last().and_then(|pointer| root.pointer(pointer)).unwrap_or(&Value::Null);
+    let value = root.pointer(&pointer(error)).unwrap_or(&Value::Null);
     let why = expected.advice(&path, value);
 
     if let Expected::Field(name) = expected {
