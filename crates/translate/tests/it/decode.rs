@@ -132,6 +132,25 @@ fn a_type_error_names_the_field_the_value_and_what_to_write() {
     }
 }
 
+#[test]
+fn a_list_in_place_of_a_mapping_is_not_read_by_position() {
+    let allowed = json!({"namespaces": {"from": "Selector", "selector": []}});
+    let listener = json!({"name": "l", "port": 80, "protocol": "HTTP", "allowedRoutes": allowed});
+    let mut gateway = route(json!({"gatewayClassName": "c", "listeners": [listener]}));
+    gateway["kind"] = json!("Gateway");
+    let message = Object::from_value(gateway).unwrap_err().to_string();
+    assert!(message.contains("namespaces.selector: a list: expected a mapping"), "{message}");
+
+    for (field, list) in [("cors", json!([["*"]])), ("timeouts", json!([30])), ("requestHeaders", json!([]))] {
+        let policy = json!({"apiVersion": "scalws.io/v1alpha1", "kind": "RoutePolicy", "metadata": {"name": "p"},
+            "spec": {field: list}});
+        let Ok(Object::Gateway(object)) = Object::from_value(policy) else { panic!("{field} is not decoded") };
+        let GatewayObjectSpec::RoutePolicy(policy) = object.spec else { panic!("{field} is not a policy") };
+        let message = "a list: expected a mapping; remove the dash or the brackets".to_owned();
+        assert_eq!(policy.fault, Some((format!("spec.{field}"), message)));
+    }
+}
+
 /// Returns the JSON pointer to every field below `schema`, with one entry in each list.
 fn fields(pointer: &str, schema: &Value) -> Vec<String> {
     let mut found = vec![pointer.to_owned()];
