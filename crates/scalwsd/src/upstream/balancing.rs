@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use config::BalancingSettings;
+use rand::seq::IndexedRandom;
 
 use super::Pool;
 use super::health::Availability;
@@ -188,15 +189,15 @@ impl MemberList {
 /// Returns whether `member` has cancelled requests, and with them more in flight than another member that responds.
 ///
 /// A member that hangs is thus avoided as if its clients had kept waiting, and one that is only slow gets requests as
-/// soon as the others are as busy.
+/// soon as the others are as busy. The comparison outlasts the cancelled load, because a member that still hangs would
+/// otherwise get its full share until the next client gives up.
 fn is_behind(member: &Member, all: &[Arc<Member>], now_ms: u64) -> bool {
-    let cancelled = member.health().cancelled_load(now_ms);
-    if cancelled == 0 {
-        return false;
-    }
+    let Some(cancelled) = member.health().cancelled_load(now_ms) else { return false };
 
+    // The sample is random, because neighbors often share a node and hang together.
+    let compared = all.sample(&mut rand::rng(), COMPARED_MAX);
     let responds = |other: &&Arc<Member>| !other.is_backing_off(now_ms) && !other.health().is_failing();
-    from_random_start(all).take(COMPARED_MAX).filter(responds).any(|other| other.load() < member.load() + cancelled)
+    compared.filter(responds).any(|other| other.load() < member.load() + cancelled)
 }
 
 fn from_random_start(members: &[Arc<Member>]) -> impl Iterator<Item = &Arc<Member>> + Clone {
@@ -344,6 +345,36 @@ mod tests {
             let _second = members[1].start_request();
             assert_eq!(shares(&members, strategy, &[], 10), [5, 5]);
         }
+    }
+
+    #[test]
+    fn a_member_that_still_hangs_after_its_cancelled_load_has_ended_gets_one_request() {
+        let counter = AtomicUsize::new(0);
+        let in_one_zone: &[&[usize]] = &[&[0]];
+        for (strategy, hints) in [(Strategy::RoundRobin(&counter), &[][..]), (Strategy::LeastLoaded, in_one_zone)] {
+            let members = members(3, hints);
+            cancel(&members[0]);
+            let selection = Selection { strategy, settings: BalancingSettings::default(), tried: &[], now_ms: 60_000 };
+
+            let mut hanging = Vec::new();
+            for _ in 0..30 {
+                let chosen = selection.choose(&members).unwrap();
+                if Arc::ptr_eq(chosen, &members[0]) {
+                    hanging.push(chosen.start_request());
+                }
+            }
+            assert_eq!(hanging.len(), 1, "{strategy:?}");
+        }
+    }
+
+    #[test]
+    fn neighbors_that_hang_together_are_avoided() {
+        let members = members(30, &[]);
+        members[..10].iter().for_each(|member| cancel(member));
+        let shares = shares(&members, Strategy::RoundRobin(&AtomicUsize::new(0)), &[], 10_000);
+        // About 150 are expected, because 3% of the samples have only members that hang.
+        let hanging: usize = shares[..10].iter().sum();
+        assert!(hanging < 400, "{hanging}");
     }
 
     #[test]

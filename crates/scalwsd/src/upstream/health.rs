@@ -123,9 +123,13 @@ impl<G> Health<G> {
         self.errors >= ERRORS_MAX || self.cancelled > 0 || self.streak.is_some()
     }
 
-    /// Returns how many cancelled attempts count as if they were still in flight.
-    pub(super) fn cancelled_load(&self, now_ms: u64) -> usize {
-        if now_ms < self.cancelled_until_ms { self.cancelled.into() } else { 0 }
+    /// Returns how many cancelled attempts count as if they were still in flight, or `None` if there has been none since
+    /// the last response.
+    pub(super) fn cancelled_load(&self, now_ms: u64) -> Option<usize> {
+        if self.cancelled == 0 {
+            return None;
+        }
+        Some(if now_ms < self.cancelled_until_ms { self.cancelled.into() } else { 0 })
     }
 
     pub(super) fn has_failed_since(&self, since_ms: u64) -> bool {
@@ -318,7 +322,7 @@ mod tests {
         for (count, load_ms) in (1..).zip([1_000, 4_000, 16_000].into_iter().chain([60_000; 40])) {
             health.record_cancellation(0, now_ms, now_ms + 1_000);
             now_ms += 1_000 + load_ms;
-            assert_eq!([now_ms - 1, now_ms].map(|now_ms| health.cancelled_load(now_ms)), [count, 0]);
+            assert_eq!([now_ms - 1, now_ms].map(|now_ms| health.cancelled_load(now_ms)), [Some(count), Some(0)]);
         }
         assert!(!health.eject(0, || ()));
     }
@@ -327,14 +331,14 @@ mod tests {
     fn a_cancellation_counts_only_after_a_second_without_any_response_and_until_the_next() {
         let mut health = Health::<()>::new();
         health.record_cancellation(0, 0, 999);
-        assert_eq!(health.cancelled_load(1_000), 0);
+        assert_eq!(health.cancelled_load(1_000), None);
 
         health.record_cancellation(0, 0, 1_000);
-        assert_eq!(health.cancelled_load(1_000), 1);
+        assert_eq!(health.cancelled_load(1_000), Some(1));
 
         health.record_server_error();
         health.record_cancellation(0, 0, 1_000);
-        assert_eq!(health.cancelled_load(1_000), 0);
+        assert_eq!(health.cancelled_load(1_000), None);
     }
 
     #[test]
