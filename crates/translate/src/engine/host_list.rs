@@ -49,7 +49,11 @@ impl Engine {
                     Ok(owner) => (Ok(owner.namespace.to_string()), owner.is_assigned),
                     Err(conflict) => (Err(conflict.to_string()), false),
                 };
-                hosts.push(HostOwner { is_assigned, ..self.list_row(key, owners, *scope, owner) });
+                let row = self.list_row(key, owners, *scope, owner);
+                // An ACME solver can be served without a claim.
+                if row.owner.is_ok() || row.shared_with.is_empty() {
+                    hosts.push(HostOwner { is_assigned, ..row });
+                }
             }
             for (scope, namespace) in owners.rows().filter(|(scope, _)| matches!(scope, Scope::Routes(_))) {
                 hosts.push(self.list_row(key, owners, scope, Ok(namespace.to_owned())));

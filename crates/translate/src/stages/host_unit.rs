@@ -22,6 +22,7 @@ use crate::tenancy::owner::{self, History, Wildcard};
 use crate::tenancy::port_claims::{Claim, PortClaims};
 use crate::tenancy::port_owner::{Contest, Decision, HostOwners, Wider};
 use crate::tenancy::reservation::Reservation;
+use crate::tenancy::solvers;
 
 /// The result of the unit of a host.
 #[derive(Default)]
@@ -49,7 +50,7 @@ impl View<'_> {
         let no_ports = SmallMap::default();
         let no_claims = PortClaims::default();
         let ports = self.stages.gateway.claims.get(key).unwrap_or(&no_ports);
-        let default_ports = [fleet.http_port, fleet.https_port].map(ListenerName::tcp);
+        let default_ports @ [http_port, _] = [fleet.http_port, fleet.https_port].map(ListenerName::tcp);
         let has_one_gateway = key.fleet.is_of_gateway();
         let scope_of = |port| Scope::of(&key.domain, port, !has_one_gateway && default_ports.contains(&port));
         let wider_keys = self.stages.wider_hosts(key);
@@ -68,7 +69,7 @@ impl View<'_> {
             let has_names = in_scope().all(|(_, claims)| claims.has_hostnames());
             let assignment = if has_names { rules.domains.find(&key.domain) } else { Assignment::Open };
             let is_allowed = |namespace: &str| assignment.allows(namespace, |name| self.namespace_labels(name));
-            let candidates = owner::candidates(&key.domain, ingresses, in_scope().map(|(_, claims)| claims));
+            let mut candidates = owner::candidates(&key.domain, ingresses, in_scope().map(|(_, claims)| claims));
 
             let row = self.row(key, scope);
             let is_claimed_by = |row: &Row| candidates.iter().any(|one| one.namespace == row.namespace);
@@ -79,6 +80,15 @@ impl View<'_> {
             {
                 reservation = self.wildcard_reservation(key, rules, &wildcards);
             }
+
+            let with_solvers = ingresses.filter(|claims| claims.has_solver());
+            let is_free = reservation.is_none() && matches!(assignment, Assignment::Open);
+            let is_holder = |namespace| row.is_some_and(|row| !row.is_released && row.namespace == namespace);
+            let of_catch_all = with_solvers
+                .and_then(|claims| solvers::of_catch_all(claims, &candidates, &wider, http_port))
+                .filter(|namespace| is_free && !is_holder(*namespace));
+            candidates.retain(|one| of_catch_all != Some(one.namespace));
+
             let keeper_row = if scope == Scope::Host { self.row(key, Scope::Keeper) } else { None };
             let of_keeper = self.reservation(key, keeper_row, assignment);
             let history = History { row, reservation: reservation.as_ref(), of_keeper: of_keeper.as_ref() };
@@ -100,7 +110,6 @@ impl View<'_> {
             in_scope().for_each(|(_, claims)| grants.delegate(&key.domain, claims));
             let own_ingresses = ownership.as_ref().ok().and_then(|owner| ingresses?.of(&owner.namespace));
             let ingress = own_ingresses.and_then(NamespaceClaims::oldest_except_solvers);
-            let with_solvers = ingresses.filter(|claims| claims.has_solver());
             let mut solver_site = None;
             let mut contested: BTreeSet<_> = in_scope().map(|(port, _)| *port).collect();
             // Only a solver reads the ports of a name that only Ingresses claim.
@@ -135,10 +144,10 @@ impl View<'_> {
                 }
 
                 let (owner, served) = contest.decide();
-                if port == ListenerName::tcp(fleet.http_port)
+                if port == http_port
                     && let Some(claims) = with_solvers
                 {
-                    solver_site = contest.solver_site(port, &owner, &served, claims).map(Box::new);
+                    solver_site = contest.solver_site(port, &owner, &served, claims, of_catch_all).map(Box::new);
                 }
                 for namespace in served.into_iter() {
                     _ = decided.served.insert((port, namespace.into()), ())

@@ -7,8 +7,10 @@ use std::collections::BTreeSet;
 use config::{Domain, ListenerName};
 
 use super::claims::HostClaims;
-use super::port_owner::{Contest, Fallback, PortOwner};
+use super::owner::Candidate;
+use super::port_owner::{Contest, Fallback, HostOwners, PortOwner};
 use crate::collections::SmallSet;
+use crate::model::HostKey;
 use crate::objects::NamespacedName;
 
 /// The listener that gets the requests for a name on one port.
@@ -29,6 +31,26 @@ pub(crate) struct SolverSite {
     pub(crate) ingresses: SmallSet<NamespacedName>,
 }
 
+/// Returns the namespace whose listener without a hostname has `http_port`, if only its solvers claim the name for it
+/// and no wildcard covers the name. They need no claim, which would take the name from the routes without hostnames.
+pub(crate) fn of_catch_all<'a>(
+    claims: &HostClaims,
+    candidates: &[Candidate<'_>],
+    wider: &[(&HostKey, &'a HostOwners)],
+    http_port: ListenerName,
+) -> Option<&'a str> {
+    let (key, owners) = wider.first()?;
+    if !key.domain.is_any() {
+        return None;
+    }
+
+    let namespace = owners.port(http_port)?.listener()?.claim.namespace();
+    let has_only_solvers = claims.of(namespace)?.oldest_except_solvers().is_none();
+    // All Ingresses of a namespace are one candidate.
+    let has_only_ingresses = candidates.iter().filter(|one| one.namespace == namespace).count() == 1;
+    if has_only_solvers && has_only_ingresses { Some(namespace) } else { None }
+}
+
 impl Contest<'_> {
     /// Returns whether the Gateway API gets the requests for the host.
     pub(crate) fn is_served_by_listener(&self) -> bool {
@@ -37,12 +59,14 @@ impl Contest<'_> {
     }
 
     /// Returns where the solvers among `claims` are served. `served` are the namespaces that have routes on `port`.
+    /// `of_catch_all` is from [`of_catch_all`].
     pub(crate) fn solver_site(
         &self,
         port: ListenerName,
         decided: &PortOwner,
         served: &BTreeSet<&str>,
         claims: &HostClaims,
+        of_catch_all: Option<&str>,
     ) -> Option<SolverSite> {
         let listener = self.serving_listener(decided)?;
 
@@ -50,7 +74,8 @@ impl Contest<'_> {
         let mut ingresses = SmallSet::default();
         for solver in claims.solvers() {
             let namespace = &*solver.source.namespace;
-            let has_grant = self.grants.is_trusted(namespace) || served.contains(namespace);
+            let could_claim = self.grants.ownership.is_err() && of_catch_all == Some(namespace);
+            let has_grant = could_claim || self.grants.is_trusted(namespace) || served.contains(namespace);
             if has_grant && (self.grants.is_allowed)(namespace) {
                 ingresses.insert(solver.source.clone(), ());
             }

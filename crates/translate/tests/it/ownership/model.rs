@@ -40,6 +40,7 @@ struct Claim {
     namespace: Namespace,
     /// The namespace that is served too if `namespace` owns the host.
     grants: Namespace,
+    is_solver: bool,
 }
 
 /// Returns whether every name of `host` is one of `wildcard`.
@@ -55,7 +56,8 @@ pub(super) fn covers(wildcard: Host, host: Host) -> bool {
 fn claims(objects: &[Object]) -> Vec<Claim> {
     let mut all = Vec::new();
     for Object { namespace, created, spec, .. } in objects {
-        let own = |host| Claim { age: (*created, false, *created), host, namespace, grants: namespace };
+        let is_solver = matches!(spec, Spec::Solver(_));
+        let own = |host| Claim { age: (*created, false, *created), host, namespace, grants: namespace, is_solver };
         match spec {
             Spec::Ingress(hosts) => all.extend(hosts.iter().copied().map(own)),
             Spec::Solver(host) => all.push(own(host)),
@@ -70,10 +72,10 @@ fn claims(objects: &[Object]) -> Vec<Claim> {
                     let host = if is_narrower { hostname } else { listener };
                     // A listener with a hostname delegates it. A route claims only a name that it lists.
                     if *listener != "*" && (is_narrower || covers(hostname, listener)) {
-                        all.push(Claim { age, host, namespace: gateway.0, grants: namespace });
+                        all.push(Claim { age, host, namespace: gateway.0, grants: namespace, is_solver });
                     }
                     if is_narrower && *host != "*" {
-                        of_listeners.push(Claim { age, host, namespace, grants: gateway.0 });
+                        of_listeners.push(Claim { age, host, namespace, grants: gateway.0, is_solver });
                     }
                 }
                 all.extend(of_listeners);
@@ -98,6 +100,34 @@ fn above(owners: &Table, host: Host) -> Vec<(Host, Namespace)> {
     wildcards
 }
 
+/// Returns the namespace whose listener without a hostname has the HTTP port.
+fn catch_all_listener(table: &Table, claims: &[Claim], objects: &[Object]) -> Option<Namespace> {
+    let mut claimants = claims.iter().filter(|claim| claim.host == "*").map(|claim| claim.namespace);
+    let holder = claimants.clone().find(|namespace| table.get("*") == Some(namespace));
+    let owner = holder.or(claimants.next())?;
+
+    let has_port = |object: &&Object| match &object.spec {
+        Spec::Ingress(hosts) => hosts.contains(&"*"),
+        Spec::Gateway(listeners) => listeners.contains(&("*", 80)),
+        Spec::Solver(_) | Spec::Route { .. } => false,
+    };
+    let oldest = objects.iter().filter(|one| one.namespace == owner).filter(has_port).min_by_key(|one| one.created)?;
+    matches!(oldest.spec, Spec::Gateway(_)).then_some(owner)
+}
+
+/// Removes the claims of that namespace's solvers for the names that it has no other tie to, and no wildcard covers.
+fn drop_solvers(claims: &mut Vec<Claim>, namespace: Namespace, is_free: impl Fn(Host) -> bool) {
+    let blocks = |claim: &&Claim| {
+        let is_wildcard = claim.host.starts_with('*') && claim.host != "*";
+        is_wildcard || (claim.namespace == namespace && !claim.is_solver && claim.host != "*")
+    };
+    let blocked: Vec<_> = claims.iter().filter(blocks).map(|claim| claim.host).collect();
+    claims.retain(|claim| {
+        let is_blocked = blocked.iter().any(|host| covers(host, claim.host));
+        !(claim.is_solver && claim.namespace == namespace && is_free(claim.host) && !is_blocked)
+    });
+}
+
 /// Returns the owner of each host, and writes it to `table`. That also has the rows without an owner in `previous`.
 pub(super) fn step(
     table: &mut Table,
@@ -106,6 +136,10 @@ pub(super) fn step(
     domains: &[(Host, Vec<Namespace>)],
 ) -> Table {
     let mut claims = claims(objects);
+    if let Some(namespace) = catch_all_listener(table, &claims, objects) {
+        let is_free = |host| assigned(domains, host).is_none() && previous.get(host) != Some(&namespace);
+        drop_solvers(&mut claims, namespace, is_free);
+    }
     claims.retain(|claim| assigned(domains, claim.host).is_none_or(|names| names.contains(&claim.namespace)));
     // A namespace keeps a host while it has a claim.
     let mut owners = table.clone();

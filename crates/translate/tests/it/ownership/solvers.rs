@@ -48,6 +48,8 @@ fn layouts() -> Vec<(Vec<Value>, &'static [&'static str])> {
         // Only the solver names the host.
         (vec![gateway(wildcard, wildcard), hostless(app())], &["infra"]),
         (vec![gateway(None, None), hostless(route("infra", 1, HOST))], &["infra"]),
+        (vec![gateway(None, None), hostless(app())], &["infra", "shop"]),
+        (vec![gateway(None, None), redirect(), only_on(443, hostless(app()))], &["infra"]),
         (vec![gateway(None, None), third(), below("/app", route("shop", 2, "*.x.io"))], &["shop"]),
         (vec![gateway(None, wildcard), third(), below("/app", route("shop", 2, "*.x.io"))], &["infra"]),
     ]
@@ -93,6 +95,29 @@ fn a_solver_and_the_routes_share_the_host_in_every_order() {
         assert!(answers_token(engine), "{context}");
         assert_eq!(["/app", "/other"].map(|path| matched(engine, path)), ["shop", "infra"], "{context}");
     });
+}
+
+#[test]
+fn a_solver_of_the_gateways_namespace_keeps_no_name_from_a_newer_route() {
+    let mut engine = start(&[shared(&[on_port(80, None)]), solver("infra")]);
+    assert!(answers_token(&engine));
+    assert!(engine.hosts().iter().all(|row| row.owner.is_ok()));
+
+    step(&mut engine, puts(&[route("shop", 10, HOST)]));
+    assert!(answers_token(&engine));
+    assert_eq!(matched(&engine, "/"), "shop");
+}
+
+#[test]
+fn a_solver_of_the_gateways_namespace_is_refused_on_a_name_that_another_namespace_owns_or_has_released() {
+    let of_shop = [with(super::gateway("shop", 1, None), &["spec", "listeners"], json!([on_port(443, Some(HOST))]))];
+    let mut engine = start(&[shared(&[on_port(80, None)]), of_shop[0].clone(), solver("infra")]);
+    assert!(!answers_token(&engine));
+
+    step(&mut engine, deletes(&of_shop));
+    assert!(!answers_token(&engine));
+    super::end_reservations(&mut engine);
+    assert!(answers_token(&engine));
 }
 
 #[test]
