@@ -229,7 +229,7 @@ impl FleetProtocol {
     }
 
     /// Returns whether connections start with a TLS handshake.
-    fn uses_tls(self) -> bool {
+    pub(crate) fn uses_tls(self) -> bool {
         matches!(self, FleetProtocol::Https | FleetProtocol::Tls)
     }
 

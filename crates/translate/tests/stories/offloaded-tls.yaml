@@ -32,7 +32,7 @@ stories:
       findings:
         - "ProxyFleet/scalws/default Warning SettingInvalid: spec.settings.tls.offloadedPorts[2] ... port 8444"
         - "ProxyFleet/scalws/default Warning SettingInvalid: spec.settings.tls.offloadedPorts[3] ... port 5432"
-  a Gateway listener there has the protocol HTTP:
+  a Gateway listener there has the protocol HTTP, and one with TLS only keeps its host from others:
     fleet: *offloaded
     gatewayApi:
       Gateway/demo/g:
@@ -40,9 +40,18 @@ stories:
         listeners:
           - {name: a, port: 443, protocol: HTTP, hostname: a.x.io}
           - {name: b, port: 443, protocol: HTTPS, hostname: b.x.io, tls: {certificateRefs: [{name: cert}]}}
+          - {name: c, port: 443, protocol: TLS, hostname: c.x.io, tls: {mode: Passthrough}}
+      HTTPRoute/demo/r: {parentRefs: [{name: g, sectionName: b}], rules: [{backendRefs: [{name: web, port: 80}]}]}
     expect:
-      resources: {host/tcp/443/a.x.io: {tls: null}, host/tcp/443/b.x.io: null}
-      findings: ["Gateway/demo/g Warning ListenerInvalid: spec.listeners[1].protocol ... use the protocol HTTP"]
+      resources: {host/tcp/443/a.x.io: {tls: null}}
+      hosts:
+        "a.x.io:443": {owner: demo}
+        "b.x.io:443": {owner: demo, certificates: [], routes: [prefix / -> disabled]}
+        "c.x.io:443": {owner: demo}
+      findings:
+        - "Gateway/demo/g Warning ListenerInvalid: spec.listeners[1].protocol ... use the protocol HTTP"
+        - "Gateway/demo/g Warning ListenerInvalid: spec.listeners[2].protocol ... use the protocol HTTP"
+        - "HTTPRoute/demo/r Warning ListenerInvalid ... is not served"
   a port that is opened on request counts as HTTPS too, unless its listener has TLS:
     fleet: {tls: {offloadedPorts: [9000, 9001]}}
     gatewayApi:

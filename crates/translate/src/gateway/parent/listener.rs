@@ -106,9 +106,9 @@ fn parse(
     let is_https = mode == Some(ListenerMode::Https);
     let of_port = frontend.and_then(|(namespace, tls)| validation(namespace, tls, spec.port));
     let is_offloaded = matches!((&port, ports), (Ok(Some((port, _))), Some(ports)) if ports.is_offloaded(*port));
-    let unverifiable = if is_offloaded { unverifiable(field, spec.port, of_port.as_ref()) } else { None };
+    let needs_tls = if is_offloaded { needs_handshake(field, spec, of_port.as_ref()) } else { None };
     let validation = if is_https { of_port } else { None };
-    let problems = [port.as_ref().err(), domain.as_ref().err(), invalid_namespaces.as_ref(), unverifiable.as_ref()];
+    let problems = [port.as_ref().err(), domain.as_ref().err(), invalid_namespaces.as_ref(), needs_tls.as_ref()];
     let problem = problems.into_iter().flatten().next().cloned();
     let port = port.ok().flatten();
     let tls = if mode.is_some_and(ListenerMode::terminates_tls) { spec.tls.as_ref() } else { None };
@@ -160,14 +160,8 @@ fn port(
     let Some(ports) = ports else { return Ok(None) };
     match ports.find(protocol.transport(), spec.port) {
         Some(port) if port.protocol.is_compatible(protocol) => Ok(Some((port, true))),
-        Some(port) if ports.is_offloaded(port) => {
-            let message = format!(
-                "a load balancer terminates TLS on port {}; use the protocol HTTP without tls, which counts as HTTPS \
-                 there",
-                spec.port
-            );
-            Err(Finding::new(ConditionReason::ProtocolConflict, format!("{field}.protocol"), message))
-        }
+        // The listener is invalid but keeps its claim, so that offloading a port hands no host to another namespace.
+        Some(port) if ports.is_offloaded(port) && protocol.uses_tls() => Ok(Some((port, true))),
         Some(port) => Err(protocol_conflict(field, spec.port, port.protocol)),
         None => match ports.open(protocol, spec.port) {
             Ok(port) => Ok(Some((port, false))),
@@ -213,12 +207,21 @@ pub(super) fn validation(namespace: &str, tls: &FrontendTls, port: u16) -> Optio
     Some((Arc::new(validation), field))
 }
 
-/// Refuses a listener on an offloaded port if its Gateway requires client certificates there.
-fn unverifiable(
+/// Refuses a listener on an offloaded port if it uses TLS, or its Gateway requires client certificates there.
+fn needs_handshake(
     field: &str,
-    port: u16,
+    spec: &gateway_types::Listener,
     validation: Option<&(Arc<FrontendValidation>, String)>,
 ) -> Option<Finding<ConditionReason>> {
+    let port = spec.port;
+    if protocol(spec).is_some_and(FleetProtocol::uses_tls) {
+        let message = format!(
+            "a load balancer terminates TLS on port {port}; use the protocol HTTP without tls, which counts as HTTPS \
+             there"
+        );
+        return Some(Finding::new(ConditionReason::ProtocolConflict, format!("{field}.protocol"), message));
+    }
+
     let (validation, settings) = validation?;
     if validation.mode.as_deref() == Some("AllowInsecureFallback") {
         return None;
