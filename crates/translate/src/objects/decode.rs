@@ -86,6 +86,7 @@ pub(super) fn decode(mut value: Value) -> Result<Object, DecodeError> {
     }
     let name = prepare_metadata(&mut value, kind.is_namespaced());
     let fail = |fault| fail(&format!("{kind}/{name}"), fault);
+    check_name_types(&value["metadata"]).map_err(fail)?;
     validate::metadata(kind, &name).map_err(fail)?;
     fill_in_nulls(&mut value);
     let decoded = match kind {
@@ -152,6 +153,16 @@ fn prepare_metadata(value: &mut Value, namespaced: bool) -> NamespacedName {
         }
     }
     NamespacedName::new(namespace, name)
+}
+
+/// Reports a name such as `2024`, which YAML reads as a number, before it would be reported as empty.
+fn check_name_types(metadata: &Value) -> Result<(), Fault> {
+    for field in ["name", "namespace"] {
+        if let Err(error) = type_error::deserialize::<Option<String>>(&metadata[field]) {
+            return Err((format!("metadata.{field}"), error.value, error.why));
+        }
+    }
+    Ok(())
 }
 
 fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Fault> {

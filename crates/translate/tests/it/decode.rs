@@ -133,6 +133,19 @@ fn a_type_error_names_the_field_the_value_and_what_to_write() {
 }
 
 #[test]
+fn a_name_that_is_a_number_needs_quotes() {
+    for field in ["name", "namespace"] {
+        let mut object = ingress(json!({}));
+        object["metadata"][field] = json!(2024);
+        let message = Object::from_value(object).unwrap_err().to_string();
+        assert!(
+            message.ends_with(&format!("metadata.{field}: 2024: expected a string; put it in quotes")),
+            "{message}"
+        );
+    }
+}
+
+#[test]
 fn a_list_in_place_of_a_mapping_is_not_read_by_position() {
     let allowed = json!({"namespaces": {"from": "Selector", "selector": []}});
     let listener = json!({"name": "l", "port": 80, "protocol": "HTTP", "allowedRoutes": allowed});
