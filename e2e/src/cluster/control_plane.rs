@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use fake_apiserver::changes::SAMPLES;
+use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::{not_run, until};
@@ -127,6 +128,15 @@ impl ControlPlane {
     pub fn enter(&self) -> Result<Runtime> {
         enter_network_of(self.pid)?;
         Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?)
+    }
+
+    /// Returns a client of the administrator. With the controller's client, the API server would name the controller as
+    /// the field manager of every write, after its `User-Agent`.
+    pub async fn client(&self) -> Result<kube::Client> {
+        let kubeconfig = Kubeconfig::read_from(self.kubeconfig())?;
+        let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+        config.default_retry = false;
+        Ok(config.try_into()?)
     }
 
     /// Runs `kubectl` and returns its stdout. A nonzero exit code is an error.

@@ -7,7 +7,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use controller::source::api_server::ApiServer;
 use http::Method;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -145,7 +144,7 @@ impl Installation {
         // A frozen controller would add the webhook's timeout to the measured times.
         let values = "--set=fleet.service.type=ClusterIP,webhook.enabled=false";
         plane.helm(&[&["install", "scalws", &charts("scalws"), values], NAMESPACE].concat())?;
-        let client = runtime.block_on(ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None }.client())?;
+        let client = runtime.block_on(plane.client())?;
         let release = Release { plane };
         release.is_rolled_out()?;
         let service = release.kubectl(&["get", "service", "scalws-default", "--output=jsonpath={.spec.clusterIP}"])?;

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use ::controller::source::api_server::ApiServer;
 use anyhow::{Context, Result};
 use kube::Client;
 use pki::join_token::{Claims, JoinKey};
@@ -56,8 +55,7 @@ impl Environment {
     ) -> Result<Option<Environment>> {
         let Some(plane) = ControlPlane::start(what, settings)? else { return Ok(None) };
         let runtime = plane.enter()?;
-        let api_server = ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None };
-        let client = runtime.block_on(api_server.client())?;
+        let client = runtime.block_on(plane.client())?;
         // Like the chart, create a Lease without a holder, which can be acquired immediately.
         plane.kubectl(&["create", "namespace", "scalws"])?;
         let lease =

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use controller::source::api_server::ApiServer;
 use e2e::cluster::{CONTROLLER_RBAC, ControlPlane, Pod, Settings};
 use e2e::http_client::get;
 use e2e::replicas::proxy::Proxy;
@@ -76,7 +75,7 @@ impl MonitoringFixture {
         let apply = |text: &str| plane.kubectl_stdin(text, &["apply", "--namespace=scalws", "--filename=-"]);
         apply(CONTROLLER_RBAC)?;
         plane.define_fleets()?;
-        let client = runtime.block_on(ApiServer { kubeconfig: Some(plane.kubeconfig()), context: None }.client())?;
+        let client = runtime.block_on(plane.client())?;
         let workload = runtime.block_on(Workload::create(client, 3, 2, ENDPOINT))?;
         let echo = Owner::new(Endpoint { service: "team/still".to_owned(), pod: "still".to_owned() });
         let _serving = runtime.block_on(server::open(format!("{ENDPOINT}:8080").parse()?, echo))?;
