@@ -24,7 +24,7 @@ spec:
   parentRefs: [{name: public, sectionName: https}]
   hostnames: [cart.example.org]
   rules:
-  - sessionPersistence: {type: Cookie}
+  - sessionPersistence: {type: Cookie, cookie: {}}
     backendRefs: [{name: cart, port: 80}]
 ---
 apiVersion: scalws.io/v1alpha1
