@@ -6,9 +6,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // For tests that walk through every service and method.
     let descriptors = std::path::Path::new(&std::env::var("OUT_DIR")?).join("descriptors.bin");
     std::fs::write(descriptors, prost::Message::encode_to_vec(&files))?;
-    // These can contain keys or a token; `src/redacted.rs` implements `Debug` for them.
-    let secret =
-        ["Begin", "Chunk", "Blob", "EnrollRequest", "TicketKey"].map(|message| format!(".scalws.push.v1.{message}"));
+    // These can contain keys, a token, or paths and addresses of clients; `src/redacted.rs` implements `Debug` for them.
+    let secret = ["Begin", "Chunk", "Blob", "EnrollRequest", "TicketKey", "ViewQuery", "ViewReport"]
+        .map(|message| format!(".scalws.push.v1.{message}"));
     tonic_prost_build::configure()
         .codec_path("crate::codec::SmallBuffers")
         .server_mod_attribute(".", r#"#[cfg(feature = "server")]"#)

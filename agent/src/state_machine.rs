@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use proxy_api::Digest;
 use proxy_api::admin::codes;
 use push::agent_session::{self as session, AgentMessage, AgentSession, Close, ControllerMessage, HelloFacts};
-use push::{Stopwatch, Version, limits};
+use push::{Stopwatch, Version, ViewQuery, limits};
 
 use crate::core::{self, AgentCore, Effect, MemberChange, Report, ScalwsdState, VolumeImage};
 use crate::served_roots::ServedRoots;
@@ -60,6 +60,8 @@ pub enum Output<'a> {
     LeaderUnsure,
     /// Take a sample of the proxy's traffic and report it with [`Input::Traffic`]. A failure needs no report.
     SampleTraffic,
+    /// Pass this query for traffic views to `scalwsd`, and its response to the stream.
+    Query(ViewQuery),
     /// Close the stream, then report [`Input::Disconnected`].
     Close(Close),
 }
@@ -302,6 +304,7 @@ impl Agent {
             session::Effect::Welcomed { version, root } => return Output::Welcomed(version, root),
             session::Effect::LeaderUnsure => return Output::LeaderUnsure,
             session::Effect::SampleTraffic => return Output::SampleTraffic,
+            session::Effect::Query(query) => return Output::Query(query),
             session::Effect::Close(close) => return Output::Close(close),
         };
 

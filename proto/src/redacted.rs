@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::v1::{Begin, Blob, Chunk, EnrollRequest, TicketKey};
+use crate::v1::{Begin, Blob, Chunk, EnrollRequest, TicketKey, ViewQuery, ViewReport};
 
 impl fmt::Debug for Begin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -45,5 +45,21 @@ impl fmt::Debug for EnrollRequest {
 impl fmt::Debug for TicketKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TicketKey").field("valid_ms", &self.valid_ms).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for ViewQuery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ViewQuery")
+            .field("collection", &self.collection)
+            .field("len", &self.body.len())
+            .field("repeat", &self.repeat)
+            .finish()
+    }
+}
+
+impl fmt::Debug for ViewReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ViewReport").field("collection", &self.collection).field("len", &self.body.len()).finish()
     }
 }

@@ -8,6 +8,7 @@ mod health;
 mod integrity;
 mod ticket_keys;
 mod traffic;
+mod views;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -29,6 +30,7 @@ use crate::status::Status;
 use crate::volume::Volume;
 use freshness::{Deadlines, FreshnessReporter};
 use ticket_keys::TicketKeyRelay;
+use views::ViewRelay;
 
 /// Maximum queued outgoing messages. Beyond this, the controller is considered unresponsive.
 const OUTBOX: usize = push::limits::MEMBER_RESPONSES;
@@ -100,6 +102,7 @@ pub struct Driver {
     ticket_keys: TicketKeyRelay,
     hangs: watch::Receiver<bool>,
     traffic: traffic::Sampler,
+    views: ViewRelay,
     checked: ResultChannel<Vec<proxy_api::Key>>,
     compacted: ResultChannel<std::io::Result<Compacted>>,
     started: bool,
@@ -157,6 +160,7 @@ impl Driver {
             ticket_keys: TicketKeyRelay::spawn(options.admin.clone()),
             hangs: health::watch_for_hangs(options.admin.clone()),
             traffic: traffic::Sampler::spawn(options.admin.clone()),
+            views: ViewRelay::spawn(options.admin.clone()),
             checked: ResultChannel::new(),
             compacted: ResultChannel::new(),
             started: false,
@@ -324,6 +328,7 @@ impl Driver {
                     stream.unsure.send_replace(true);
                 }
                 (Output::SampleTraffic, Some(_)) => self.traffic.request(),
+                (Output::Query(query), Some(stream)) => self.views.relay(query, stream.link.reports.clone()),
                 (Output::Close(close), Some(stream)) => stream.close = Some(close),
             }
         }

@@ -54,14 +54,14 @@ impl Bootstrap for Fixed {
 }
 
 /// An agent among several controllers.
-struct Agent {
+pub struct Agent {
     _dir: tempfile::TempDir,
-    fake: FakeProxy,
+    pub fake: FakeProxy,
     tasks: Vec<tokio::task::AbortHandle>,
 }
 
 impl Agent {
-    fn start(list: Vec<Addresses>, ca: &Arc<ArcSwap<Ca>>) -> Agent {
+    pub fn start(list: Vec<Addresses>, ca: &Arc<ArcSwap<Ca>>) -> Agent {
         let dir = tempfile::tempdir().unwrap();
         let mut fake = FakeProxy::new(dir.path());
         fake.start();

@@ -61,6 +61,7 @@ pub struct TestHandler {
     pub api_server_unavailable: AtomicBool,
     heartbeat_ms: u64,
     pub events: Mutex<Vec<Event>>,
+    pub reports: Mutex<Vec<push::ViewReport>>,
 }
 
 impl SessionHandler for TestHandler {
@@ -81,6 +82,10 @@ impl SessionHandler for TestHandler {
 
     fn heartbeat_ms(&self) -> u64 {
         self.heartbeat_ms
+    }
+
+    fn view_report(&self, _: &AgentIdentity, (): &(), report: push::ViewReport) {
+        self.reports.lock().unwrap().push(report);
     }
 
     fn event(&self, _: &AgentIdentity, (): &(), _: u64, event: Event) {
@@ -139,6 +144,7 @@ impl Controller {
             api_server_unavailable: AtomicBool::new(false),
             heartbeat_ms,
             events: Mutex::default(),
+            reports: Mutex::default(),
         });
         let slots = slots(&ca.load());
         let [push_tls, enroll_tls] = slots.clone();

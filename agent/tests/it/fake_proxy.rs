@@ -98,6 +98,10 @@ fn json(status: StatusCode, body: &impl Serialize) -> Response<Full<Bytes>> {
 async fn response(directory: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<Incoming>) -> Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
     let body = body.collect().await.unwrap().to_bytes();
+    if head.method == Method::POST && head.uri.path() == "/v1/views" {
+        scalwsd.lock().unwrap().queries.push(body.clone());
+        return views(body).await;
+    }
     let mut scalwsd = scalwsd.lock().unwrap();
     let path = head.uri.path();
     let arcs = |list: Vec<String>| list.into_iter().map(Arc::from).collect::<Vec<Arc<str>>>();
@@ -169,6 +173,16 @@ async fn response(directory: &Path, scalwsd: &Mutex<Scalwsd>, request: Request<I
                 },
             }
         }
+    }
+}
+
+/// Echoes the query, unless it names a fault.
+async fn views(query: Bytes) -> Response<Full<Bytes>> {
+    match &query[..] {
+        b"hang" => std::future::pending().await,
+        b"fail" => json(StatusCode::BAD_REQUEST, &ErrorResponse { errors: vec!["invalid".to_owned()] }),
+        b"oversized" => Response::new(vec![b'x'; push::limits::VIEW_REPORT + 1].into()),
+        _ => Response::new(query.into()),
     }
 }
 

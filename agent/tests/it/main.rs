@@ -14,6 +14,7 @@ mod kill;
 mod member_batches;
 mod model;
 mod process;
+mod views;
 
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     testkit::until_async(std::time::Duration::from_secs(10), what, async || condition()).await;

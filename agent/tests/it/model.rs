@@ -126,6 +126,8 @@ pub struct Scalwsd {
     pub failing_lists: u32,
     /// Whether it rejects `PUT /v1/upstreams`.
     pub rejects_batches: bool,
+    /// The bodies of all calls of `POST /v1/views`.
+    pub queries: Vec<Bytes>,
     /// The number of those calls.
     pub batches: u64,
 }

@@ -22,6 +22,7 @@ mod version;
 mod wire;
 
 pub use prefix::Prefix;
+pub use proto::v1::{ViewQuery, ViewReport};
 pub use secret::Secret;
 pub use stopwatch::Stopwatch;
 pub use version::Version;

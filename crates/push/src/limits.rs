@@ -1,7 +1,9 @@
 //! Defines the size limits and timeouts of the protocol.
 
 /// The lowest and highest protocol version that this build supports.
-pub const PROTOCOL: (u32, u32) = (2, 2);
+pub const PROTOCOL: (u32, u32) = (2, 3);
+/// The first protocol version with traffic views.
+pub const VIEWS_PROTOCOL: u32 = 3;
 
 /// Returns [`PROTOCOL`], unless a test simulates version skew.
 pub fn protocol() -> (u32, u32) {
@@ -33,6 +35,14 @@ pub const HEARTBEAT_MS: u64 = 5_000;
 pub const HEARTBEAT_RANGE_MS: (u64, u64) = (100, 5_000);
 /// Heartbeat interval while an agent is asked for samples of its traffic.
 pub const SAMPLE_MS: u64 = 500;
+/// Maximum size of the body of a query for traffic views, in bytes.
+pub const VIEW_QUERY: usize = 64 * 1024;
+/// Maximum size of the body of a report, in bytes.
+pub const VIEW_REPORT: usize = 128 * 1024;
+/// The delay before an agent repeats a query that asks for it.
+pub const VIEW_REPEAT_MS: u64 = 500;
+/// Maximum number of reports that an agent may owe, so that it cannot save them up for a burst.
+pub const AWAITED_REPORTS: u8 = 4;
 /// Number of missed heartbeats after which a stream is closed.
 pub const MISSES: u64 = 3;
 /// How long an agent stays with a follower that has no API server. Only that replica may be cut off, while another leads.

@@ -178,7 +178,7 @@ impl Pair {
                     Some(AgentInput::MembersApplied { seq, root: self.volume.members.root() })
                 }
                 Effect::SampleTraffic => Some(AgentInput::Traffic(Default::default())),
-                Effect::Welcomed { .. } | Effect::LeaderUnsure => None,
+                Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::Query(_) => None,
                 Effect::Close(close) => {
                     if close == Close::EpochRejected {
                         self.volume = Volume::default();

@@ -354,7 +354,8 @@ impl SwarmAgent {
             | Effect::Close(_)
             | Effect::Welcomed { .. }
             | Effect::LeaderUnsure
-            | Effect::SampleTraffic => None,
+            | Effect::SampleTraffic
+            | Effect::Query(_) => None,
         }
     }
 }

@@ -159,7 +159,7 @@ async fn run(mut link: client::Link, volume: Arc<Mutex<Volume>>) {
                         let root = volume.members.root();
                         inputs.insert(0, Input::MembersApplied { seq, root });
                     }
-                    Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => {}
+                    Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic | Effect::Query(_) => {}
                     Effect::Close(_) => return,
                 }
             }

@@ -114,6 +114,16 @@ impl AdminClient {
         self.json(Method::POST, "/v1/traffic", None::<&()>).await
     }
 
+    /// Passes on a query for traffic views, and returns the report. Both are JSON that the caller need not understand.
+    ///
+    /// # Errors
+    /// Fails if `scalwsd` is unreachable or rejects the query.
+    pub async fn views(&mut self, query: Bytes) -> Result<Bytes, AdminError> {
+        let (head, body) = self.send_bytes(Method::POST, "/v1/views", query).await?.into_parts();
+        let body = self.read(body).await?;
+        if head.status.is_success() { Ok(body) } else { Err(refused("POST /v1/views", head.status, &body)) }
+    }
+
     /// Replaces a member set and returns its digest.
     ///
     /// # Errors
@@ -282,21 +292,25 @@ impl AdminClient {
         path: &str,
         body: Option<&B>,
     ) -> Result<Response<Incoming>, AdminError> {
-        let call = format!("{method} {path}");
         let bytes = match body {
             Some(body) => serde_json::to_vec(body)
                 // It may have ticket keys.
                 .map(|json| Bytes::from_owner(Zeroizing::new(json)))
-                .map_err(|e| AdminError::InvalidResponse { call: call.clone(), why: e.to_string() })?,
+                .map_err(|e| AdminError::InvalidResponse { call: format!("{method} {path}"), why: e.to_string() })?,
             None => Bytes::new(),
         };
+        self.send_bytes(method, path, bytes).await
+    }
+
+    async fn send_bytes(&mut self, method: Method, path: &str, bytes: Bytes) -> Result<Response<Incoming>, AdminError> {
+        let call = format!("{method} {path}");
         let request = Request::builder()
             .method(method)
             .uri(path)
             .header(HOST, "scalwsd")
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(bytes))
-            .map_err(|e| AdminError::InvalidResponse { call: call.clone(), why: e.to_string() })?;
+            .map_err(|e| AdminError::InvalidResponse { call, why: e.to_string() })?;
         self.sender.ready().await.map_err(|e| self.gone(&e))?;
         self.sender.send_request(request).await.map_err(|e| self.gone(&e))
     }

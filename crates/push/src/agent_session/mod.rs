@@ -320,6 +320,10 @@ impl AgentSession {
                 }
                 Ok(())
             }
+            FromController::ViewQuery(query) => {
+                out.push(Effect::Query(query));
+                Ok(())
+            }
             FromController::SendBuckets(_) => {
                 self.config.send_buckets();
                 Ok(())

@@ -11,7 +11,7 @@ use proxy_api::packed::Resources;
 use proxy_api::{Digest, Key};
 
 use crate::secret::Secret;
-use crate::{Prefix, Version};
+use crate::{Prefix, Version, ViewQuery};
 
 /// A read-only view of the agent's current state.
 ///
@@ -223,6 +223,8 @@ pub enum Effect {
     LeaderUnsure,
     /// Take a sample of the proxy's traffic and report it with [`Input::Traffic`]. A failure needs no report.
     SampleTraffic,
+    /// Pass this query to `scalwsd`, and its response to [`crate::grpc::client::Link::reports`].
+    Query(ViewQuery),
     /// Close the stream. This is the last effect.
     Close(Close),
 }

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use h2::SendStream;
 use h2::client::Connection;
 use http::{Request, header};
-use proto::v1::{AgentMessage, ControllerMessage};
+use proto::v1::agent_message::Message as ToController;
+use proto::v1::{AgentMessage, ControllerMessage, ViewReport};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -18,6 +19,7 @@ use super::signal::{CONNECTION, STREAM, Signal, TURNS};
 use super::stream::{self, CONTENT_TYPE, Reader, SEND_BUFFER, WRITE_BYTES};
 use super::tls::CONTROLLER_NAME;
 use super::{CONNECTION_WINDOW, HEADERS, STREAM_WINDOW, SYNC_PATH, framing};
+use crate::wire;
 
 /// Capacity of the outgoing message queue.
 const OUTGOING: usize = 64;
@@ -29,6 +31,8 @@ const DROPPED: u8 = 4;
 pub struct Link {
     /// Messages to the controller, in order.
     pub send: mpsc::Sender<AgentMessage>,
+    /// Has room for one report of traffic views, which is sent when no other message is waiting.
+    pub reports: mpsc::Sender<ViewReport>,
     /// Messages from the controller.
     pub receive: Incoming,
 }
@@ -83,14 +87,16 @@ where
         .map_err(unavailable)?;
     let (response, stream) = client.send_request(request, false).map_err(unavailable)?;
     let (send, queue) = mpsc::channel(OUTGOING);
+    let (reports, report_queue) = mpsc::channel(1);
     let guard = DropGuard(Arc::default());
-    tokio::spawn(drive(connection, Some(Outgoing { queue, stream }), Arc::clone(&guard.0)));
+    tokio::spawn(drive(connection, Some(Outgoing { queue, report_queue, stream }), Arc::clone(&guard.0)));
     let response = response.await.map_err(unavailable)?;
     match Status::from_header_map(response.headers()) {
         Some(status) => Err(status),
         None if !response.status().is_success() => Err(Status::unknown(format!("HTTP status {}", response.status()))),
         None => Ok(Link {
             send,
+            reports,
             receive: Incoming { reader: Reader::new(response.into_body(), crate::limits::MESSAGE), _guard: guard },
         }),
     }
@@ -98,6 +104,7 @@ where
 
 struct Outgoing {
     queue: mpsc::Receiver<AgentMessage>,
+    report_queue: mpsc::Receiver<ViewReport>,
     stream: SendStream<Bytes>,
 }
 
@@ -106,7 +113,7 @@ impl Outgoing {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         loop {
             ready!(stream::poll_writable(&mut self.stream, context))?;
-            let Some(first) = ready!(self.queue.poll_recv(context)) else {
+            let Some(first) = ready!(self.poll_next(context)) else {
                 return Poll::Ready(self.stream.send_data(Bytes::new(), true));
             };
             let mut messages = Vec::new();
@@ -118,6 +125,15 @@ impl Outgoing {
             }
             self.stream.send_data(messages.into(), false)?;
         }
+    }
+
+    /// Returns the next message of the queue, or else a report.
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<AgentMessage>> {
+        if let Poll::Ready(message) = self.queue.poll_recv(context) {
+            return Poll::Ready(message);
+        }
+        let Poll::Ready(Some(report)) = self.report_queue.poll_recv(context) else { return Poll::Pending };
+        Poll::Ready(Some(wire::to_controller(ToController::ViewReport(report))))
     }
 }
 

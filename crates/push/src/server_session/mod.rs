@@ -11,6 +11,7 @@ mod member_lane;
 mod outage;
 mod responses;
 mod types;
+mod views;
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ pub use interest::Interest;
 use member_lane::MemberLane;
 use outage::Outage;
 pub use types::*;
+use views::Views;
 
 #[derive(Debug)]
 enum Phase {
@@ -81,6 +83,7 @@ pub struct ServerSession {
     /// When to ask again, while the session waits for a permit.
     permit_retry: Option<u64>,
     events: Vec<Event>,
+    views: Views,
     /// Estimates of what the controller keeps of the latest not-live list, and of all rejections of member sets.
     not_live_bytes: usize,
     rejection_bytes: usize,
@@ -142,6 +145,7 @@ impl ServerSession {
             permit: None,
             permit_retry: None,
             events: Vec::new(),
+            views: Views::default(),
             not_live_bytes: 0,
             rejection_bytes: 0,
         }
@@ -319,6 +323,7 @@ impl ServerSession {
             FromAgent::MembersResync(resync) => lanes.members.resync(&resync.set_name, fleet),
             FromAgent::MembersRefused(refused) => self.members_refused(refused, fleet),
             FromAgent::HeartbeatReply(reply) => self.reply(now, reply, fleet),
+            FromAgent::ViewReport(report) => self.views.receive(report),
             FromAgent::MemberBuckets(buckets) => {
                 lanes.members.buckets(&wire::buckets(&buckets.bucket_digests)?, fleet);
                 Ok(())

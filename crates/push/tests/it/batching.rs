@@ -83,7 +83,11 @@ impl Pair {
                     continue;
                 }
                 Effect::Close(close) => panic!("the agent closed the stream: {close:?}"),
-                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::SampleTraffic | Effect::LeaderUnsure => {
+                Effect::RecordEpoch(_)
+                | Effect::Welcomed { .. }
+                | Effect::SampleTraffic
+                | Effect::Query(_)
+                | Effect::LeaderUnsure => {
                     continue;
                 }
             };

@@ -1,5 +1,7 @@
 //! Tests the gRPC transport and its access control over loopback with real TLS.
 
+mod views;
+
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -49,6 +51,7 @@ struct TestHandler {
     events: Mutex<Vec<(String, u64, Event)>>,
     /// The session of each push.
     pushes: Mutex<Vec<u64>>,
+    reports: Mutex<Vec<push::ViewReport>>,
 }
 
 impl SessionHandler for TestHandler {
@@ -77,6 +80,10 @@ impl SessionHandler for TestHandler {
 
     fn still_leads(&self) -> bool {
         !self.lapsed.load(Ordering::SeqCst)
+    }
+
+    fn view_report(&self, _: &AgentIdentity, (): &(), report: push::ViewReport) {
+        self.reports.lock().unwrap().push(report);
     }
 
     fn event(&self, agent: &AgentIdentity, (): &(), session: u64, event: Event) {
@@ -138,6 +145,7 @@ impl Controller {
             expected_agents: AtomicUsize::new(0),
             events: Mutex::default(),
             pushes: Mutex::default(),
+            reports: Mutex::default(),
         });
         let (push, enroll) =
             (TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
@@ -251,7 +259,11 @@ impl TestAgent {
                         self.volume.change_members(&set, &change, digest).unwrap();
                         inputs.push(Input::MembersApplied { seq, root: self.volume.member_tree.root() });
                     }
-                    Effect::Welcomed { .. } | Effect::SampleTraffic | Effect::LeaderUnsure | Effect::Close(_) => {}
+                    Effect::Welcomed { .. }
+                    | Effect::SampleTraffic
+                    | Effect::Query(_)
+                    | Effect::LeaderUnsure
+                    | Effect::Close(_) => {}
                 }
             }
         }

@@ -59,7 +59,7 @@ fn wide() -> Bytes {
 
 fn up() -> impl Strategy<Value = Up> {
     prop_oneof![
-        (0..3u32, 0..3u32, number(), version(), digest(), digest()).prop_map(
+        (0..4u32, 0..4u32, number(), version(), digest(), digest()).prop_map(
             |(min, max, epoch, applied, root, members)| {
                 Up::Hello(Hello {
                     protocol_min: min,
@@ -106,6 +106,7 @@ fn up() -> impl Strategy<Value = Up> {
                 applying: member_seq % 3 == 0,
             })
         }),
+        (number(), bytes()).prop_map(|(collection, body)| Up::ViewReport(push::ViewReport { collection, body })),
         bytes().prop_map(|bucket_digests| Up::MemberBuckets(MemberBuckets { bucket_digests })),
         (prop::collection::vec((text(), digest()), 0..4), any::<bool>()).prop_map(|(sets, last)| {
             let sets = sets.into_iter().map(|(name, digest)| MemberSet { name, digest }).collect();
@@ -132,7 +133,7 @@ fn content() -> impl Strategy<Value = Option<members::Content>> {
 fn down() -> impl Strategy<Value = Down> {
     let target = || prop::option::of((number(), digest()).prop_map(|(generation, root)| Target { generation, root }));
     prop_oneof![
-        (number(), 0..3u32, any::<u32>(), target(), digest()).prop_map(
+        (number(), 0..4u32, any::<u32>(), target(), digest()).prop_map(
             |(epoch, protocol, heartbeat_ms, target, member_root)| {
                 Down::Welcome(Welcome { epoch, protocol, heartbeat_ms, target, member_root, ..Welcome::default() })
             }
@@ -175,6 +176,11 @@ fn down() -> impl Strategy<Value = Down> {
                 api_server_unavailable,
             })
         }),
+        (number(), bytes(), any::<bool>()).prop_map(|(collection, body, repeat)| Down::ViewQuery(push::ViewQuery {
+            collection,
+            body,
+            repeat
+        })),
         Just(Down::SendBuckets(SendBuckets {})),
         Just(Down::SendMemberBuckets(SendMemberBuckets {})),
         bytes().prop_map(|buckets| Down::SendMemberSets(SendMemberSets { buckets })),

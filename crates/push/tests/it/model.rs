@@ -452,7 +452,7 @@ fn work(
             inputs.push(Input::MembersApplied { seq, root: volume.member_tree.root() });
             Some(Next::Inputs(inputs))
         }
-        Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => None,
+        Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic | Effect::Query(_) => None,
         Effect::Close(close) => {
             closes.push(close);
             Some(Next::Dead)

@@ -158,6 +158,7 @@ fn name(message: &Down) -> &'static str {
         Down::Abort(_) => "Abort",
         Down::MembersBatch(_) if updates([message]).iter().any(is_drop) => "Drop",
         Down::MembersBatch(_) => "Members",
+        Down::ViewQuery(_) => "ViewQuery",
         Down::Heartbeat(_) => "Heartbeat",
         Down::SendBuckets(_) => "SendBuckets",
         Down::SendMemberBuckets(_) => "SendMemberBuckets",
@@ -1122,14 +1123,14 @@ fn a_new_epoch_in_the_middle_of_a_transfer_aborts_it() {
 #[test]
 fn unserved_agents_receive_an_explicit_reason() {
     let mut fixture = Fixture::new(put("a", "1"));
-    fixture.receive(Up::Hello(Hello { protocol_min: 3, protocol_max: 4, ..hello() }));
+    fixture.receive(Up::Hello(Hello { protocol_min: 4, protocol_max: 5, ..hello() }));
     let messages = fixture.poll_all();
     let [Down::Unsupported(unsupported)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!(unsupported.what, "protocol");
     let mut fixture = Fixture::new(put("a", "1"));
     fixture.receive(Up::Hello(Hello { protocol_min: 1, protocol_max: 9, ..hello() }));
     let Some(Down::Welcome(welcome)) = fixture.poll_all().into_iter().next() else { panic!("a newer agent is served") };
-    assert_eq!(welcome.protocol, 2, "the highest version that both speak");
+    assert_eq!(welcome.protocol, 3, "the highest version that both speak");
 
     let mut fixture = Fixture::new(put("a", "1"));
     fixture.input(Input::Role(Role::NotLeader { leader_address: Some("10.0.0.1:1".to_owned()), retry_ms: 70 }));

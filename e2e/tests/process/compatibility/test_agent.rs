@@ -126,7 +126,11 @@ impl TestAgent {
                     None
                 }
                 Effect::Close(close) => bail!("the agent closes the stream: {close:?}"),
-                Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => None,
+                Effect::RecordEpoch(_)
+                | Effect::Welcomed { .. }
+                | Effect::LeaderUnsure
+                | Effect::SampleTraffic
+                | Effect::Query(_) => None,
             };
             if let Some((version, root)) = follows {
                 let applied = Input::Applied { version, root, timings: Default::default(), not_live: Vec::new() };

@@ -97,8 +97,11 @@ async fn run_session(mut link: Link, behavior: Behavior, publish: watch::Sender<
                         inputs.insert(0, Input::MembersApplied { seq, root: stored.members.root() });
                     }
                     Effect::Close(_) => return Ok(()),
-                    Effect::RecordEpoch(_) | Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => {
-                    }
+                    Effect::RecordEpoch(_)
+                    | Effect::Welcomed { .. }
+                    | Effect::LeaderUnsure
+                    | Effect::SampleTraffic
+                    | Effect::Query(_) => {}
                 }
             }
             if behavior == Behavior::StopsReading {

@@ -138,7 +138,7 @@ impl<H: SessionHandler> Driver<H> {
         signal.notify(CONNECTION | STREAM | TIMER);
         Driver {
             state: SessionState { session, role, last_role },
-            subscription: fleet.subscribe(signal),
+            subscription: fleet.subscribe(&agent.uid, signal),
             ticket_keys: listener.ticket_keys.subscribe(&agent.fleet),
             connection_waker: signal.waker(CONNECTION),
             stream_waker: signal.waker(STREAM),
@@ -289,6 +289,9 @@ impl<H: SessionHandler> Driver<H> {
                 self.listener.handler.measure(&self.context, self.registered.number, measurement);
             }
             self.step(Input::Received(message));
+            if let Some(report) = self.state.session.take_report() {
+                self.listener.handler.view_report(&self.agent, &self.context, report);
+            }
 
             if now.elapsed() >= time {
                 self.registered.signal.notify(STREAM);
@@ -333,6 +336,8 @@ impl<H: SessionHandler> Driver<H> {
             let role_events = state.sync_role(listener.handler.still_leads(), now, fleet);
             state.session.set_api_server_unavailable(listener.handler.is_api_server_unavailable());
             let message = state.session.poll(now, fleet);
+            let message = message.or_else(|| state.session.send_query(subscription.take_query()?));
+            subscription.set_queryable(state.session.is_queryable());
             // The lock orders this before the next change, which reads it.
             subscription.set_interest(state.session.interest());
             let push = message.as_ref().and_then(|message| state.session.push_of(message, fleet));

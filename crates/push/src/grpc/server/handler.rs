@@ -6,9 +6,9 @@ use proto::v1::controller_message::Message;
 use tokio::sync::watch;
 
 use super::shared_fleet::SharedFleet;
-use crate::limits;
 use crate::server_session::measure::{self, Measurement};
 use crate::server_session::{Event, Role};
+use crate::{ViewReport, limits};
 
 /// The result of admitting an agent.
 #[derive(Clone, Debug)]
@@ -82,6 +82,12 @@ pub trait SessionHandler: Send + Sync + 'static {
         let _ = (context, session, measurement);
     }
 
+    /// Receives a response to [`SharedFleet::query`]. The agent chooses its content, including the number of the
+    /// collection. Called like [`Self::event`].
+    fn view_report(&self, agent: &AgentIdentity, context: &Self::Context, report: ViewReport) {
+        let _ = (agent, context, report);
+    }
+
     /// Counts an outgoing message. `bytes` excludes gRPC and TLS framing. No lock is held.
     fn sent(&self, lane: Lane, bytes: usize) {
         let _ = (lane, bytes);
@@ -95,7 +101,7 @@ pub enum Lane {
     Configuration,
     /// Member sets.
     Members,
-    /// Control messages, such as Welcome, Heartbeat and Abort.
+    /// Control messages, such as Welcome, Heartbeat and Abort, and queries for traffic views.
     Session,
 }
 

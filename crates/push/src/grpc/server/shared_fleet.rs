@@ -1,14 +1,15 @@
 //! Shares a fleet between its publisher and its sessions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::signal::{FLEET, Signal};
+use super::signal::{FLEET, QUERY, Signal};
 use crate::fleet::{Fleet, FleetChange, Published};
 use crate::server_session::Interest;
+use crate::{ViewQuery, limits};
 
 /// A cloneable handle to a fleet. The lock is held only for short steps without I/O.
 ///
@@ -25,11 +26,21 @@ struct Subscribers {
     all: BTreeMap<u64, Arc<Subscriber>>,
 }
 
-/// A session's signal and its [`Interest`].
+impl Subscribers {
+    fn queryable(&self) -> impl Iterator<Item = &Arc<Subscriber>> {
+        self.all.values().filter(|subscriber| subscriber.is_queryable.load(Ordering::Relaxed))
+    }
+}
+
+/// A session's signal, its [`Interest`] and its unsent query.
 struct Subscriber {
+    /// The UID of the agent's pod.
+    uid: Arc<str>,
     signal: Arc<Signal>,
     configuration: AtomicBool,
     members: AtomicBool,
+    is_queryable: AtomicBool,
+    query: Mutex<Option<ViewQuery>>,
 }
 
 /// The values whose change can give the configuration lane of a session something to send.
@@ -58,6 +69,15 @@ impl Subscription {
     pub(super) fn set_interest(&self, interest: Interest) {
         self.subscriber.configuration.store(interest.configuration, Ordering::Relaxed);
         self.subscriber.members.store(interest.members, Ordering::Relaxed);
+    }
+
+    /// Sets whether the session gets queries.
+    pub(super) fn set_queryable(&self, is_queryable: bool) {
+        self.subscriber.is_queryable.store(is_queryable, Ordering::Relaxed);
+    }
+
+    pub(super) fn take_query(&self) -> Option<ViewQuery> {
+        self.subscriber.query.lock().take()
     }
 }
 
@@ -123,10 +143,38 @@ impl SharedFleet {
         }
     }
 
-    /// Subscribes a signal to all changes.
-    pub(super) fn subscribe(&self, signal: &Arc<Signal>) -> Subscription {
-        let subscriber =
-            Arc::new(Subscriber { signal: Arc::clone(signal), configuration: true.into(), members: true.into() });
+    /// Returns the pod UIDs of the agents that are served, and whose protocol version has traffic views.
+    pub fn queryable_agents(&self) -> BTreeSet<Arc<str>> {
+        self.subscribers.lock().queryable().map(|subscriber| Arc::clone(&subscriber.uid)).collect()
+    }
+
+    /// Queues a query for those of `agents` that are queryable, in place of an unsent one, and returns their pod UIDs.
+    /// A query above [`limits::VIEW_QUERY`] is sent to no agent.
+    pub fn query(&self, query: &ViewQuery, agents: &BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
+        let mut asked = BTreeSet::new();
+        if query.body.len() > limits::VIEW_QUERY {
+            return asked;
+        }
+
+        let subscribers = self.subscribers.lock();
+        for subscriber in subscribers.queryable().filter(|subscriber| agents.contains(&subscriber.uid)) {
+            *subscriber.query.lock() = Some(query.clone());
+            subscriber.signal.notify(QUERY);
+            asked.insert(Arc::clone(&subscriber.uid));
+        }
+        asked
+    }
+
+    /// Subscribes the signal of an agent's session to all changes.
+    pub(super) fn subscribe(&self, uid: &str, signal: &Arc<Signal>) -> Subscription {
+        let subscriber = Arc::new(Subscriber {
+            uid: uid.into(),
+            signal: Arc::clone(signal),
+            configuration: true.into(),
+            members: true.into(),
+            is_queryable: false.into(),
+            query: Mutex::default(),
+        });
         let mut subscribers = self.subscribers.lock();
         subscribers.newest += 1;
         let number = subscribers.newest;
@@ -160,7 +208,7 @@ mod tests {
         fleet.publish(FleetChange::default());
         let sessions = [(false, false), (false, true), (true, false), (true, true)].map(|(configuration, members)| {
             let signal = Arc::new(Signal::default());
-            let subscription = fleet.subscribe(&signal);
+            let subscription = fleet.subscribe("uid", &signal);
             subscription.set_interest(Interest { configuration, members });
             (signal, subscription)
         });

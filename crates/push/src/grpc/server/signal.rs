@@ -13,6 +13,8 @@ pub(super) const SUPERSEDED: u8 = 8;
 pub(super) const REVOKED: u8 = 16;
 /// The session's timer fired.
 pub(super) const TIMER: u8 = 32;
+/// A query for traffic views is waiting.
+pub(super) const QUERY: u8 = 64;
 
 /// A cloneable handle that aborts a connection.
 #[derive(Clone, Debug, Default)]

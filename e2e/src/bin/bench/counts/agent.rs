@@ -60,7 +60,11 @@ impl Agent {
                 Output::Core(effect) => self.perform(effect)?,
                 Output::Send(message) => self.replies.push(message.encode_to_vec()),
                 Output::Queued(Input::Transfer(transfer)) => self.loads = Some(transfer.root),
-                Output::Queued(_) | Output::Welcomed(..) | Output::LeaderUnsure | Output::SampleTraffic => {}
+                Output::Queued(_)
+                | Output::Welcomed(..)
+                | Output::LeaderUnsure
+                | Output::SampleTraffic
+                | Output::Query(_) => {}
                 Output::Close(close) => bail!("the agent closed the stream: {close:?}"),
             }
         }
