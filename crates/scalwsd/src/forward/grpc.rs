@@ -7,6 +7,7 @@ use http::{HeaderMap, Response, StatusCode, Version};
 use super::local_response::is_local_error;
 use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::has_grpc_type;
+use crate::telemetry::{GRPC_STATUS, GrpcStatus};
 
 const GRPC: &str = "application/grpc";
 
@@ -24,28 +25,19 @@ pub fn convert_errors(mut response: Response<ResponseBody>) -> Response<Response
         }
         return response;
     }
-    let code: u16 = match status.as_u16() {
-        408 | 504 => 4,          // DEADLINE_EXCEEDED
-        403 => 7,                // PERMISSION_DENIED
-        413 => 8,                // RESOURCE_EXHAUSTED
-        404 => 12,               // UNIMPLEMENTED
-        400 => 13,               // INTERNAL
-        421 | 429 | 500.. => 14, // UNAVAILABLE
-        401 => 16,               // UNAUTHENTICATED
-        _ => 2,                  // UNKNOWN
-    };
+
     *response.status_mut() = StatusCode::OK;
     *response.body_mut() = ResponseBody::Fixed(None);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(GRPC));
-    headers.insert("grpc-status", code.into());
+    headers.insert(GRPC_STATUS, GrpcStatus::for_http(status).into());
     headers.insert("grpc-message", HeaderValue::from_static(status.canonical_reason().unwrap_or_default()));
     response
 }
 
 fn deadline_exceeded() -> HeaderMap {
     let mut trailers = HeaderMap::new();
-    trailers.insert("grpc-status", HeaderValue::from_static("4"));
+    trailers.insert(GRPC_STATUS, GrpcStatus::DEADLINE_EXCEEDED.into());
     trailers.insert("grpc-message", HeaderValue::from_static("Gateway Timeout"));
     trailers
 }

@@ -3,7 +3,7 @@
 use futures_util::FutureExt;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::request::Parts;
-use http::{Method, Request, Response};
+use http::{HeaderValue, Method, Request, Response};
 use http_body_util::BodyExt;
 use tokio::sync::oneshot;
 use tonic_web::GrpcWebLayer;
@@ -24,10 +24,15 @@ const TYPES: [&str; 4] = [
 /// Converts the response to a call.
 pub type ResponseConverter = Box<dyn FnOnce(Response<ResponseBody>) -> Response<ResponseBody> + Send>;
 
+/// Returns whether this is a gRPC-Web request that [`convert_request`] converts.
+pub fn is_request(head: &Parts) -> bool {
+    let is_known = |content_type: &HeaderValue| TYPES.iter().any(|known| content_type == known);
+    head.method == Method::POST && head.headers.get(CONTENT_TYPE).is_some_and(is_known)
+}
+
 /// Turns a gRPC-Web request into a gRPC request. Returns `None` for any other request, which stays unchanged.
 pub fn convert_request(head: &mut Parts, body: &mut UnreadBody) -> Option<ResponseConverter> {
-    let content_type = head.headers.get(CONTENT_TYPE)?;
-    if head.method != Method::POST || TYPES.iter().all(|known| content_type != known) {
+    if !is_request(head) {
         return None;
     }
     // The library wraps a service. This one hands the request back, and responds with what is sent to it later.

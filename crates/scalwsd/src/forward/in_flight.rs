@@ -1,6 +1,8 @@
 //! Finishes the request record and releases the upstream connection when a response body ends.
 
-use crate::protocol::body::{BodyEnd, BodyObserver};
+use http::HeaderMap;
+
+use crate::protocol::body::{BodyEnd, BodyError, BodyObserver};
 use crate::telemetry::RequestRecord;
 use crate::upstream::ActiveConnection;
 
@@ -32,6 +34,14 @@ impl BodyObserver for InFlight {
         }
     }
 
+    fn on_trailers(&mut self, trailers: &HeaderMap) {
+        self.record.on_trailers(trailers);
+    }
+
+    fn on_error(&mut self, error: &BodyError) {
+        self.record.on_error(error);
+    }
+
     fn request_progress_ms(&self) -> u64 {
         self.record.progress.as_ref().map_or(0, |progress| progress.stage().1)
     }
@@ -40,5 +50,13 @@ impl BodyObserver for InFlight {
 impl BodyObserver for RequestRecord {
     fn on_end(mut self: Box<Self>, bytes: u64, end: BodyEnd) {
         record_end(&mut self, bytes, end);
+    }
+
+    fn on_trailers(&mut self, trailers: &HeaderMap) {
+        self.read_grpc_status(trailers);
+    }
+
+    fn on_error(&mut self, error: &BodyError) {
+        self.set_body_error(error);
     }
 }

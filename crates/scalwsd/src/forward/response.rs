@@ -50,6 +50,7 @@ impl ForwardContext<'_> {
         }
 
         record.set_status(response.status());
+        record.read_grpc_status(response.headers());
         if response.headers().contains_key(X_ACCEL_REDIRECT) {
             record.explain("X-Accel-Redirect is not supported and was removed");
         }

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 use self::routing::{Routed, Unrouted};
 use crate::budget::{Budget, Charge, Reservation};
-use crate::forward::{denied, grpc, is_local_error};
+use crate::forward::{denied, grpc, grpc_web, is_local_error};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Denial, LoginCookies, PolicyEvaluation, PolicyInput, expand_headers};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
@@ -174,6 +174,7 @@ impl Handler {
                 return decoration.apply(unrouted.respond(record, head.version, || self.is_healthy()));
             }
         };
+        record.is_grpc |= routed.found.fragment.is_grpc() && grpc_web::is_request(head);
         if let Some(recording) = &routed.route.recording {
             record.configure(recording, routed.found.fragment.name(), &mut head.headers);
         }

@@ -1,6 +1,8 @@
 //! Records requests and streams in metrics, the access log and trace spans.
 
 pub mod access_log;
+mod failed_attempt;
+mod grpc_status;
 mod metrics;
 mod request_record;
 pub mod route_metrics;
@@ -13,6 +15,8 @@ use std::io;
 use std::sync::Arc;
 
 use access_log::{AccessLog, Destination, Fields};
+pub use failed_attempt::FailedAttempt;
+pub use grpc_status::{GRPC_STATUS, GrpcStatus};
 pub use metrics::Metrics;
 pub use request_record::RequestRecord;
 use route_metrics::RouteMetrics;

@@ -11,19 +11,23 @@ use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, Uri, Version};
 use router::{Hop, Reason};
 
-use super::Telemetry;
 use super::access_log::{Client, Line, Time, milliseconds, truncate};
 use super::route_metrics::{Sample, Series};
 use super::span::Span;
+use super::{FailedAttempt, GrpcStatus, Telemetry};
 use crate::budget::Reservation;
 use crate::peer::Peer;
 use crate::policy::Slot;
-use crate::protocol::body::{BodyEnd, Progress};
+use crate::protocol::body::{BodyEnd, BodyError, Progress, Stage};
+use crate::protocol::headers::has_grpc_type;
 use crate::protocol::validate::Authority;
-use crate::upstream::AttemptObserver;
+use crate::upstream::{AttemptObserver, SendError};
 
 /// The status that nginx logs when the client disconnects before the response.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
+
+/// The most failed attempts that a record keeps. Later ones only count in `tries`.
+const FAILED_ATTEMPTS_MAX: usize = 16;
 
 /// The telemetry of one request, emitted on drop.
 #[derive(Debug)]
@@ -64,6 +68,13 @@ pub struct RequestRecord {
     pub member: Option<SocketAddr>,
     /// The number of attempts.
     pub tries: u32,
+    failed_attempts: Vec<FailedAttempt>,
+    /// The time from the start of the first attempt to the start of the last one.
+    before_last_attempt: Duration,
+    /// Whether this is a gRPC call, or a gRPC-Web call that the proxy converts.
+    pub is_grpc: bool,
+    /// The status that the backend has sent, or that stands for the failure of its response body.
+    backend_grpc_status: Option<GrpcStatus>,
     /// The progress of the request body.
     pub progress: Option<Arc<Progress>>,
     /// The bytes that the client sent after an upgrade.
@@ -133,6 +144,10 @@ impl RequestRecord {
             upstream: None,
             member: None,
             tries: 0,
+            failed_attempts: Vec::new(),
+            before_last_attempt: Duration::ZERO,
+            is_grpc: head.version == Version::HTTP_2 && head.method == Method::POST && has_grpc_type(&head.headers),
+            backend_grpc_status: None,
             head_memory: None,
             slots: Vec::new(),
             progress: None,
@@ -198,6 +213,51 @@ impl RequestRecord {
     /// Records the response status.
     pub fn set_status(&mut self, status: StatusCode) {
         self.status = Some(status);
+    }
+
+    /// Reads the status of a gRPC call from the backend's headers or trailers.
+    pub fn read_grpc_status(&mut self, fields: &HeaderMap) {
+        if self.is_grpc {
+            self.backend_grpc_status = GrpcStatus::of(fields).or(self.backend_grpc_status);
+        }
+    }
+
+    /// Records that the backend's response body has failed or timed out.
+    pub fn set_body_error(&mut self, error: &BodyError) {
+        if self.is_grpc && !self.has_client_left() {
+            let is_timeout = matches!(error, BodyError::TimedOut);
+            let status = if is_timeout { GrpcStatus::DEADLINE_EXCEEDED } else { GrpcStatus::INTERNAL };
+            self.backend_grpc_status.get_or_insert(status);
+        }
+    }
+
+    /// Returns whether the client has broken off its request body, which also fails the upstream request.
+    fn has_client_left(&self) -> bool {
+        self.progress.as_ref().is_some_and(|progress| progress.stage().0 == Stage::Broken)
+    }
+
+    /// Returns the status of a gRPC call that has ended, or `None` for any other request.
+    pub fn grpc_status(&self) -> Option<GrpcStatus> {
+        if !self.is_grpc || self.backend_grpc_status.is_some() {
+            return self.backend_grpc_status;
+        }
+
+        match self.status {
+            Some(status) if self.complete && !self.has_client_left() => Some(GrpcStatus::for_http(status)),
+            _ => Some(GrpcStatus::CANCELLED),
+        }
+    }
+
+    /// Returns the attempts before the last one, oldest first.
+    pub fn earlier_attempts(&self) -> &[FailedAttempt] {
+        // The deadline may expire, or the client may leave, between a failure and its retry.
+        let earlier = self.tries.saturating_sub(1) as usize;
+        self.failed_attempts.get(..earlier).unwrap_or(&self.failed_attempts)
+    }
+
+    /// Returns the part of [`Sample::upstream`] that the last attempt took.
+    pub fn last_attempt_duration(&self, upstream: Duration) -> Duration {
+        upstream.saturating_sub(self.before_last_attempt)
     }
 
     /// Explains a local response or an error, replacing any earlier one.
@@ -315,8 +375,31 @@ fn text(value: Option<&HeaderValue>) -> Cow<'_, str> {
 impl AttemptObserver for RequestRecord {
     fn on_attempt(&mut self, member: SocketAddr) {
         self.member = Some(member);
-        self.upstream_started.get_or_insert_with(Instant::now);
+        match self.upstream_started {
+            Some(started) => self.before_last_attempt = started.elapsed(),
+            None => self.upstream_started = Some(Instant::now()),
+        }
         self.tries += 1;
+    }
+
+    fn on_failed_attempt(&mut self, outcome: Result<StatusCode, &SendError>, is_stale_connection: bool) {
+        let Some((member, started)) = self.member.zip(self.upstream_started) else { return };
+        if self.failed_attempts.len() == FAILED_ATTEMPTS_MAX {
+            return;
+        }
+
+        let why = match outcome {
+            Ok(status) => format!("the endpoint responded with {}", status.as_u16()),
+            Err(error) => error.to_string(),
+        };
+        self.failed_attempts.push(FailedAttempt {
+            member,
+            reason: outcome.err().map(SendError::reason),
+            status: outcome.unwrap_or_else(SendError::status),
+            why,
+            is_stale_connection,
+            duration: self.last_attempt_duration(started.elapsed()),
+        });
     }
 
     fn on_retry(&self) {

@@ -98,6 +98,8 @@ pub trait AttemptObserver {
     fn on_attempt(&mut self, _member: SocketAddr) {}
     /// Called when an attempt has a connection to the cluster IP, whichever member it began with.
     fn on_fallback(&mut self, _cluster_ip: SocketAddr) {}
+    /// Called with the member's status or the error of an attempt that will be retried.
+    fn on_failed_attempt(&mut self, _outcome: Result<StatusCode, &SendError>, _is_stale_connection: bool) {}
     /// Called before each attempt but the first.
     fn on_retry(&self) {}
     /// Called when the retry budget prevents a retry.
@@ -220,6 +222,8 @@ impl Attempts<'_> {
                 return result;
             }
 
+            let outcome = result.as_ref().map(|upstream| upstream.response.status());
+            observer.on_failed_attempt(outcome, decision == Decision::RetryStaleConnection);
             left -= 1;
             last_decision = Some(decision);
         }

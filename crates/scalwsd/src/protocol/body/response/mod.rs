@@ -42,6 +42,12 @@ pub trait BodyObserver: Send {
     /// Called once, with the size of the data so far.
     fn on_end(self: Box<Self>, bytes: u64, end: BodyEnd);
 
+    /// Called with the trailers, before the end.
+    fn on_trailers(&mut self, _trailers: &HeaderMap) {}
+
+    /// Called before the end if the body fails or times out, but not if its reader drops it.
+    fn on_error(&mut self, _error: &BodyError) {}
+
     /// Returns the [`clock::now_ms`] time at which the request body last made progress, or 0.
     fn request_progress_ms(&self) -> u64 {
         0
@@ -172,6 +178,8 @@ impl UpstreamBody {
             Poll::Ready(Some(Ok(frame))) => {
                 if let Some(data) = frame.data_ref() {
                     self.bytes += data.len() as u64;
+                } else if let Some((observer, trailers)) = self.observer.as_mut().zip(frame.trailers_ref()) {
+                    observer.on_trailers(trailers);
                 }
                 self.waiting_since_ms = None;
                 if self.incoming.is_end_stream() {
@@ -180,7 +188,7 @@ impl UpstreamBody {
                 Poll::Ready(Some(Ok(frame)))
             }
             Poll::Ready(Some(Err(error))) => {
-                self.end(BodyEnd::Aborted);
+                self.fail(&error);
                 Poll::Ready(Some(Err(error)))
             }
             Poll::Ready(None) => {
@@ -193,7 +201,7 @@ impl UpstreamBody {
     }
 
     fn time_out(&mut self) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        self.end(BodyEnd::Aborted);
+        self.fail(&BodyError::TimedOut);
         let trailers = self.timeout_trailers.take().map(|trailers| Frame::trailers(trailers()));
         Poll::Ready(Some(trailers.ok_or(BodyError::TimedOut)))
     }
@@ -212,6 +220,13 @@ impl UpstreamBody {
             timer.as_mut().reset(end);
         }
         clock::has_expired(timer.as_mut(), cx)
+    }
+
+    fn fail(&mut self, error: &BodyError) {
+        if let Some(observer) = &mut self.observer {
+            observer.on_error(error);
+        }
+        self.end(BodyEnd::Aborted);
     }
 
     fn end(&mut self, end: BodyEnd) {

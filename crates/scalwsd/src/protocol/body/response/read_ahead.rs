@@ -83,7 +83,16 @@ async fn read(mut body: ResponseBody, window: Window, frames: mpsc::Sender<Resul
 
 impl ReadAhead {
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Polled {
-        let frame = ready!(self.frames.poll_recv(cx)).transpose()?;
+        let received = ready!(self.frames.poll_recv(cx));
+        if let Some((observer, received)) = self.observer.as_mut().zip(received.as_ref()) {
+            match received.as_ref().map(Frame::trailers_ref) {
+                Ok(Some(trailers)) => observer.on_trailers(trailers),
+                Ok(None) => {}
+                Err(error) => observer.on_error(error),
+            }
+        }
+
+        let frame = received.transpose()?;
         if let Some(frame) = &frame {
             self.window.left.add_permits(self.window.cost(frame) as usize);
         }
