@@ -5,6 +5,7 @@ mod explain;
 mod migrate;
 mod query;
 pub mod reference;
+mod traffic;
 mod verify;
 
 use std::path::PathBuf;
@@ -19,6 +20,7 @@ pub use query::{
     AgentsArguments, CheckArguments, DiffArguments, DumpArguments, Format, HistoryArguments, HostsArguments,
     Namespaces, PromoteArguments, RoutesArguments, StatusArguments, TargetArguments, WaitArguments, WhyArguments,
 };
+pub use traffic::{FilterArguments, LineFormat, TailArguments, TopArguments};
 pub use verify::{Address, MigrateCommand, MigrateSubcommand, Scheme, VerifyArguments};
 
 /// The parsed command line.
@@ -29,11 +31,12 @@ pub use verify::{Address, MigrateCommand, MigrateSubcommand, Scheme, VerifyArgum
     about = "Inspect and troubleshoot ScalWS in a cluster, or run it locally from a manifest directory",
     after_help = "Start here:
   scalwsctl check                      check the installation in a cluster
-  scalwsctl why ingress/web -n shop    show where an object is live
+  scalwsctl why ingress/web -n shop    show where an object is live, and why its requests fail
+  scalwsctl tail -n shop --errors      stream the failed requests of a namespace
   scalwsctl explain shop.example/cart  show how a request is routed
   scalwsctl up examples/shop --echo    serve a directory without a cluster
 
-Application teams can run wait, why, explain, history and routes for their namespace.
+Application teams can run wait, why, tail, top OBJECT, explain, history and routes for their namespace.
 With a link named kubectl-scalws on the PATH, this is also `kubectl scalws`.
 
 Exit codes: 0 success, 1 failure or negative result, 2 invalid arguments or ambiguous target,
@@ -77,14 +80,32 @@ Exit codes: 0 nothing is pending (with --strict: and everything is live),
 or rejected, or the named object is missing or not ours,
 3 a deletion awaits `scalwsctl confirm`.")]
     Wait(WaitArguments),
-    /// Show where an object is live, and the reason wherever it is not.
-    #[command(after_help = "Examples:
+    /// Show where an object is live, the reason wherever it is not, and why its requests failed.
+    #[command(after_help = "\
+For an Ingress, an HTTPRoute, a GRPCRoute or a namespace, lists the failed and slow requests of the last 10 minutes by
+reason and backend pod, and the ejected pods. The status `retried` is a failed attempt that the client did not see.
+
+Examples:
   scalwsctl why Ingress/shop/web
   scalwsctl why ingress/web -n shop -o wide
+  scalwsctl why namespace/shop
 
-Exit codes: 0 fully live on every proxy, 1 not live or not found,
+Exit codes: 0 fully live on every proxy, or a namespace, even if requests failed, 1 not live or not found,
 4 the controller is unreachable or its view may be stale.")]
     Why(WhyArguments),
+    /// Stream the requests of an Ingress, a route or a namespace from all proxies.
+    #[command(after_help = "\
+Shows the requests that end after it has started, with times in UTC, and never a header, query or body. Reconnects if
+the leader changes. Standard error says when proxies or requests are missing. Ctrl-C ends it.
+
+Examples:
+  scalwsctl tail -n shop
+  scalwsctl tail ingress/web -n shop --status 5xx,429 --path /api
+  scalwsctl tail namespace/shop --min-duration 500ms --for 1m -o json
+
+Exit codes: 0 ended by --limit, --for or a closed pipe, 1 the object is not found, or the controller is unreachable
+at startup or refuses the watch.")]
+    Tail(Box<TailArguments>),
     /// Show the listener, certificate, host, route, policies and endpoints that handle a request.
     #[command(
         after_help = "No request is sent. Checks made at request time (passwords, client certificates, limits) appear \
@@ -138,7 +159,7 @@ Exit codes, as for `kubectl diff`: 0 no differences, 1 differences, above 1 an e
     Rollout(RolloutCommand),
     /// List the agents of each fleet, unhealthy ones first.
     #[command(
-        after_help = "APPLIED is the agent's active generation, LAG the time from publishing it to the ACK or NACK,
+        after_help = "APPLIED is the agent's active generation, LAG the time from its oldest change to the ACK,
 and BEHIND the age of the oldest unacknowledged change.
 
 Examples:
@@ -158,19 +179,26 @@ Examples:
 
 Exit codes: 0 success, 1 the controller is unreachable, or no fleet matches.")]
     Hosts(HostsArguments),
-    /// Monitor agents and push lag in the terminal.
-    #[command(
-        after_help = "Refreshes every second and reconnects if the leader changes. Arrow keys select an agent; q quits.
+    /// Monitor agents and push lag, or the requests, errors and latency of each backend pod of an object.
+    #[command(after_help = "\
+Refreshes every second and reconnects if the leader changes. Arrow keys select an agent or scroll; q quits.
+
+With OBJECT, the pods with the most errors come first, then the slowest. Latency is the time until the response head,
+and a retried attempt counts as an error. The row `(none)` has the requests that reached no pod. Without a terminal,
+it prints one table at the end of --window.
 
 Examples:
   scalwsctl top
   scalwsctl top --state STATEDIR
+  scalwsctl top ingress/web -n shop
+  scalwsctl top namespace/shop --window 5s -o json
 
-Exit codes: 0 quit, 1 no terminal, or the controller is unreachable at startup."
-    )]
-    Top(TargetArguments),
-    /// Check an installation: RBAC, CRDs, pods, certificates, connectivity, versions.
+Exit codes: 0 quit or printed, 1 neither OBJECT nor a terminal, the object is not found, or the controller is
+unreachable at startup.")]
+    Top(TopArguments),
+    /// Check an installation: RBAC, CRDs, pods, certificates, connectivity, versions, failing requests.
     #[command(after_help = "Read-only, and works without a running controller. Suggests a fix for each problem.
+The objects whose requests fail most are warnings, so the backend of one team cannot fail the check.
 
 Examples:
   scalwsctl check

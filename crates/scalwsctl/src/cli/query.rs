@@ -85,7 +85,7 @@ pub struct WaitArguments {
     /// no object matches.
     #[arg(long)]
     pub strict: bool,
-    /// Also wait until every host has its certificate, from ACME or in the Secret that it names.
+    /// Also wait until every host has a certificate that is valid now, from ACME or in the Secret that it names.
     #[arg(long)]
     pub certificates: bool,
     /// Also wait until there are at least N agents.
@@ -165,13 +165,13 @@ pub struct RoutesArguments {
 /// Arguments of `scalwsctl why`.
 #[derive(Debug, Args)]
 pub struct WhyArguments {
-    /// KIND/NAMESPACE/NAME, or KIND/NAME or KIND NAME as in kubectl.
+    /// KIND/NAMESPACE/NAME, or KIND/NAME or KIND NAME as in kubectl, or namespace/NAME.
     #[arg(value_name = "OBJECT", required = true, num_args = 1..=2)]
     pub object: Vec<String>,
     /// Namespace of the object [default: the context's namespace, or `default`].
     #[arg(short, long, value_name = "NS", value_parser = reference::name)]
     pub namespace: Option<String>,
-    /// Output format; `wide` lists every agent and endpoint.
+    /// Output format; `wide` lists every failure, agent and endpoint.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
     /// The controller to query.

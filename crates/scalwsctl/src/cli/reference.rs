@@ -1,5 +1,7 @@
 //! Parses kinds and object references in kubectl syntax.
 
+use std::fmt;
+
 use translate::ObjectKind;
 
 const WITHOUT_STATUS: [ObjectKind; 3] = [ObjectKind::ConfigMap, ObjectKind::Namespace, ObjectKind::ProxyFleetTemplate];
@@ -78,9 +80,92 @@ pub fn object(text: &str, flag: Option<&str>, otherwise: &str) -> Result<String,
     Ok(format!("{kind}/{namespace}/{}", name(object)?))
 }
 
+/// An object, or a whole namespace.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Scope {
+    /// Empty for an object that has none.
+    pub(crate) namespace: String,
+    /// As `Kind/namespace/name`.
+    pub(crate) object: Option<String>,
+}
+
+impl Scope {
+    /// Parses the words of an [`object`] or of `namespace/NAME`. No words mean the current namespace.
+    pub(crate) fn parse(words: &[String], flag: Option<&str>, otherwise: &str) -> Result<Scope, String> {
+        if words.is_empty() {
+            return Ok(Scope { namespace: name(flag.unwrap_or(otherwise))?, object: None });
+        }
+
+        let text = words.join("/");
+        if let Some((kind, namespace)) = text.split_once('/')
+            && matches!(kind.to_ascii_lowercase().as_str(), "namespace" | "namespaces" | "ns")
+        {
+            if flag.is_some_and(|flag| flag != namespace) {
+                return Err(format!("the namespace in {text:?} conflicts with -n; omit one"));
+            }
+            return Ok(Scope { namespace: name(namespace)?, object: None });
+        }
+
+        let object = object(&text, flag, otherwise)?;
+        Ok(Scope { namespace: status::namespace_of(&object).to_owned(), object: Some(object) })
+    }
+
+    /// Like [`Scope::parse`], but fails for a kind without requests.
+    pub(crate) fn with_requests(words: &[String], flag: Option<&str>, otherwise: &str) -> Result<Scope, String> {
+        let scope = Scope::parse(words, flag, otherwise)?;
+        if !scope.has_requests() {
+            return Err(format!(
+                "{scope} has no HTTP requests of its own; name an Ingress, an HTTPRoute, a GRPCRoute or namespace/NAME"
+            ));
+        }
+        Ok(scope)
+    }
+
+    pub(crate) fn kind(&self) -> ObjectKind {
+        let kind = self.object.as_deref().and_then(|object| object.split('/').next());
+        kind.and_then(ObjectKind::parse).unwrap_or(ObjectKind::Namespace)
+    }
+
+    /// Returns whether the traffic views cover the kind. The requests of a RoutePolicy are its login callbacks.
+    pub(crate) fn has_requests(&self) -> bool {
+        use ObjectKind::{GrpcRoute, HttpRoute, Ingress, Namespace, RoutePolicy};
+        matches!(self.kind(), Namespace | Ingress | HttpRoute | GrpcRoute | RoutePolicy)
+    }
+}
+
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.object {
+            Some(object) => f.write_str(object),
+            None => write!(f, "namespace {}", self.namespace),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_scope_is_a_namespace_or_an_object_with_requests() {
+        let scope = |line: &str, flag| {
+            let words: Vec<_> = line.split_whitespace().map(str::to_owned).collect();
+            Scope::with_requests(&words, flag, "mine").map(|scope| scope.to_string())
+        };
+        for (line, flag, wanted) in [
+            ("", None, "namespace mine"),
+            ("", Some("shop"), "namespace shop"),
+            ("ns/shop", None, "namespace shop"),
+            ("Namespace shop", Some("shop"), "namespace shop"),
+            ("grpcroute orders", None, "GRPCRoute/mine/orders"),
+        ] {
+            assert_eq!(scope(line, flag).as_deref(), Ok(wanted));
+        }
+        for bad in ["ns", "ns/", "ns/a/b", "ns/a&b", "service/web", "tcproute/db", "ingressclass/edge"] {
+            assert!(scope(bad, None).is_err(), "{bad}");
+        }
+        assert!(scope("ns/shop", Some("blog")).unwrap_err().contains("conflicts with -n"));
+    }
 
     #[test]
     fn kubectl_references_are_parsed() {

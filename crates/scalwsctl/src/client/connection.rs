@@ -1,6 +1,7 @@
 //! Sends HTTP/1.1 requests to one controller over a Unix socket or a forwarded port.
 
 use http::{Method, Request, StatusCode, header};
+use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -13,7 +14,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::ClientError;
 
 /// The maximum response size in bytes. The status of 50,000 objects is about 40 MiB.
-const MAX_RESPONSE_BYTES: usize = 1 << 30;
+pub(super) const MAX_RESPONSE_BYTES: usize = 1 << 30;
+
+/// A response body that is still arriving.
+pub(super) type Body = UnsyncBoxBody<Bytes, ClientError>;
 
 /// A buffered HTTP response.
 #[derive(Clone, Debug)]
@@ -25,6 +29,14 @@ pub struct Response {
 }
 
 impl Response {
+    /// Reads the whole body.
+    pub(super) async fn collect(response: http::Response<Body>) -> Result<Response, ClientError> {
+        let (head, body) = response.into_parts();
+        let collected = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
+        let body = collected.map_err(|error| ClientError::Transient(error.to_string()))?;
+        Ok(Response { status: head.status, body: body.to_bytes() })
+    }
+
     /// Returns the body as text.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
@@ -35,10 +47,7 @@ impl Response {
     /// # Errors
     /// Fails if the body is not a valid `T`.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
-        serde_json::from_slice(&self.body).map_err(|error| {
-            let fix = "use the scalwsctl of the controller's release";
-            ClientError::Permanent(format!("failed to parse the controller's response ({error}); {fix}"))
-        })
+        parse(&self.body)
     }
 
     /// Returns the response if its status is 2xx.
@@ -55,6 +64,17 @@ impl Response {
         let why = failure.map_or_else(|| self.text(), |failure| failure.error);
         let text = format!("the controller returned {}: {}", self.status, why.trim_end());
         if self.is_transient() { ClientError::Transient(text) } else { ClientError::Permanent(text) }
+    }
+
+    /// Converts the error response to a request for a traffic view.
+    pub(super) fn to_view_error(&self) -> ClientError {
+        match self.status {
+            StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
+                ClientError::NotFound("this controller has no traffic views; upgrade the controller".to_owned())
+            }
+            StatusCode::TOO_MANY_REQUESTS => ClientError::Transient(self.to_error().to_string()),
+            _ => self.to_error(),
+        }
     }
 
     /// Returns whether the controller is a follower, starting or shutting down.
@@ -87,7 +107,17 @@ impl Connection {
     /// # Errors
     /// Fails if the connection closes before the response is complete.
     pub async fn send(&mut self, method: Method, path: &str, body: Vec<u8>) -> Result<Response, ClientError> {
-        let peer = &self.peer;
+        Response::collect(self.start(method, path, body).await?).await
+    }
+
+    /// Sends one request, and returns as soon as the response head has arrived.
+    pub(super) async fn start(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Result<http::Response<Body>, ClientError> {
+        let peer = self.peer.clone();
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -95,10 +125,9 @@ impl Connection {
             .header(header::CONTENT_TYPE, "application/json")
             .body(Full::new(Bytes::from(body)))
             .map_err(|error| ClientError::Permanent(format!("invalid request path {path}: {error}")))?;
-        self.sender.ready().await.map_err(|error| broken(peer, &error))?;
-        let (head, body) = self.sender.send_request(request).await.map_err(|error| broken(peer, &error))?.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| broken(peer, &error))?;
-        Ok(Response { status: head.status, body: body.to_bytes() })
+        self.sender.ready().await.map_err(|error| broken(&peer, &error))?;
+        let response = self.sender.send_request(request).await.map_err(|error| broken(&peer, &error))?;
+        Ok(response.map(|body| body.map_err(move |error| broken(&peer, &error)).boxed_unsync()))
     }
 }
 
@@ -109,6 +138,14 @@ impl Drop for Connection {
             forwarder.abort();
         }
     }
+}
+
+/// Parses JSON from the controller.
+pub(super) fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, ClientError> {
+    serde_json::from_slice(json).map_err(|error| {
+        let fix = "use the scalwsctl of the controller's release";
+        ClientError::Permanent(format!("failed to parse the controller's response ({error}); {fix}"))
+    })
 }
 
 fn broken(peer: &str, error: &dyn std::fmt::Display) -> ClientError {

@@ -8,10 +8,12 @@ mod local;
 mod no_leader;
 mod target;
 mod tenant;
+mod watch;
 
 use std::time::Duration;
 
 use http::{Method, StatusCode};
+use serde::de::DeserializeOwned;
 use status::{Overview, OwnerStatus, WaitRequest, WaitResponse};
 use tokio::time::Instant;
 
@@ -19,6 +21,7 @@ pub use connection::{Connection, Response};
 use no_leader::NoLeader;
 pub use target::Target;
 use tenant::TenantApi;
+pub(crate) use watch::Watch;
 
 use crate::output::{print_note, sanitize};
 
@@ -211,6 +214,18 @@ impl Controller {
     /// Fails like [`Controller::send`], and on any status other than 2xx.
     pub async fn get(&mut self, path: &str) -> Result<Response, ClientError> {
         self.send(Method::GET, path, Vec::new()).await?.success()
+    }
+
+    /// Returns a traffic view.
+    ///
+    /// # Errors
+    /// Fails like [`Controller::get`], and with [`ClientError::NotFound`] if the controller has no traffic views.
+    pub async fn view<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, ClientError> {
+        let response = self.send(Method::GET, path, Vec::new()).await?;
+        if !response.status.is_success() {
+            return Err(response.to_view_error());
+        }
+        response.read()
     }
 
     /// Returns the leader's overview.

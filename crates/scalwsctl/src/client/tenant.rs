@@ -8,7 +8,7 @@ use status::{TENANT_AUDIENCE, TENANT_TOKEN_HEADER};
 
 use super::ClientError;
 use super::cluster::{Cluster, list, text};
-use super::connection::Response;
+use super::connection::{Body, Response};
 
 /// The end of the name under which the chart's Role allows the Service proxy.
 const SERVICE_SUFFIX: &str = "-tenants:https";
@@ -60,22 +60,36 @@ impl TenantApi {
     }
 
     pub(super) async fn send(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Response, ClientError> {
-        let mut response = self.send_once(&method, path, &body).await?;
+        Response::collect(self.start(method, path, &body).await?).await
+    }
+
+    /// Sends a request to the leader, and returns as soon as the response head has arrived.
+    pub(super) async fn start(
+        &self,
+        method: Method,
+        path: &str,
+        body: &[u8],
+    ) -> Result<http::Response<Body>, ClientError> {
+        let mut response = self.send_once(&method, path, body).await?;
         for _ in 1..ATTEMPTS {
-            if response.status != StatusCode::MISDIRECTED_REQUEST {
+            if response.status() != StatusCode::MISDIRECTED_REQUEST {
                 break;
             }
-            response = self.send_once(&method, path, &body).await?;
+            // An unread body would keep the connection to the API server from being reused.
+            Response::collect(response).await?;
+            response = self.send_once(&method, path, body).await?;
         }
         // The next connection has a new token.
-        if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::TOO_MANY_REQUESTS | StatusCode::BAD_GATEWAY)
-        {
-            return Err(ClientError::Transient(response.to_error().to_string()));
+        if matches!(
+            response.status(),
+            StatusCode::UNAUTHORIZED | StatusCode::TOO_MANY_REQUESTS | StatusCode::BAD_GATEWAY
+        ) {
+            return Err(ClientError::Transient(Response::collect(response).await?.to_error().to_string()));
         }
         Ok(response)
     }
 
-    async fn send_once(&self, method: &Method, path: &str, body: &[u8]) -> Result<Response, ClientError> {
+    async fn send_once(&self, method: &Method, path: &str, body: &[u8]) -> Result<http::Response<Body>, ClientError> {
         let request = request_as(self.impersonated.as_deref())
             .method(method)
             .uri(format!("{}{path}", self.base))
@@ -84,8 +98,8 @@ impl TenantApi {
             .body(body.to_vec().into())
             .map_err(|error| ClientError::Permanent(format!("invalid request path {path}: {error}")))?;
         let broken = |error: kube::Error| ClientError::Transient(format!("the tenant API did not respond: {error}"));
-        let (head, body) = self.client.send(request).await.map_err(broken)?.into_parts();
-        Ok(Response { status: head.status, body: body.collect().await.map_err(broken)?.to_bytes() })
+        let response = self.client.send(request).await.map_err(broken)?;
+        Ok(response.map(|body| body.map_err(broken).boxed_unsync()))
     }
 }
 

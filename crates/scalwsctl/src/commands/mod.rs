@@ -16,8 +16,10 @@ mod lint;
 mod promote;
 mod routes;
 mod status;
+mod tail;
 mod top;
 mod wait;
+mod watch;
 mod why;
 
 use std::process::ExitCode;
@@ -61,7 +63,10 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Rollout(RolloutCommand::Promote(arguments)) => {
             run_with_target(&arguments.target, FAILED, async |at| promote::run(at, arguments).await)
         }
-        Command::Top(at) => run_with_target(at, FAILED, top::run),
+        Command::Tail(arguments) => {
+            run_with_target(&arguments.target, FAILED, async |at| tail::run(at, arguments).await)
+        }
+        Command::Top(arguments) => run_with_target(&arguments.target, FAILED, async |at| top::run(at, arguments).await),
         Command::Check(arguments) => {
             run_with_target(&arguments.target, FAILED, async |at| check::run(at, arguments.output).await)
         }
@@ -118,9 +123,9 @@ fn run_with_target(
         print_error(&sanitize(&format!("{error:#}")));
         match (error.downcast_ref(), &target) {
             (Some(ClientError::Forbidden(_)), _) => print_note(
-                "An administrator can bind you to the chart's Role (scalws-operator). Without it, wait, why, explain, \
-                 history and routes work for one namespace in which you have the role `edit`. Pass \
-                 --controller-namespace unless it is scalws-system.",
+                "An administrator can bind you to the chart's Role (scalws-operator). Without it, wait, why, tail, \
+                 top OBJECT, explain, history and routes work for one namespace in which you have the role `edit`. \
+                 Pass --controller-namespace unless it is scalws-system.",
             ),
             (Some(ClientError::Transient(_)), Target::Cluster(_)) => {
                 print_note(&format!("To diagnose: {}", suggestion("check", &target)));

@@ -1,35 +1,76 @@
-//! `scalwsctl why` shows where an object is live, and the reason wherever it is not.
+//! `scalwsctl why` shows where an object is live, the reason wherever it is not, and its recent failures.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use http::{Method, StatusCode};
+use serde::Serialize;
 use status::{AgentLiveness, BackendStatus, EventType, Failure, ObjectStatus, Served, Why};
+use traffic_views::RecentFailures;
+use translate::ObjectKind;
 
 use super::agents::{fallback_note, state_cell};
 use super::history;
-use crate::cli::{WhyArguments, reference};
-use crate::client::{Controller, Target};
+use crate::cli::WhyArguments;
+use crate::cli::reference::Scope;
+use crate::client::{ClientError, Controller, Target, with_timeout};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN, USAGE};
 use crate::output::columns::{self, cell, styled};
 use crate::output::health::StatusExt as _;
-use crate::output::{Paint, certificates, count, format_duration, print_error, sanitize, show};
+use crate::output::{Paint, certificates, count, failures, format_duration, print_error, sanitize, show};
+
+/// What `-o json` prints.
+#[derive(Serialize)]
+struct Output<'a> {
+    /// `None` for a namespace.
+    #[serde(flatten)]
+    why: Option<&'a Why>,
+    /// `None` for a kind without requests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recent_failures: Option<Recent>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Recent {
+    Known(RecentFailures),
+    Unknown { error: String },
+}
 
 pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8> {
-    let namespace = target.default_namespace();
-    let object = match reference::object(&arguments.object.join("/"), arguments.namespace.as_deref(), namespace) {
-        Ok(object) => object,
+    let scope = match Scope::parse(&arguments.object, arguments.namespace.as_deref(), target.default_namespace()) {
+        Ok(scope) => scope,
         Err(error) => {
             print_error(&error);
             return Ok(USAGE);
         }
     };
-    let mut controller = Controller::announced(target.clone())
-        .or_tenant(Some(status::namespace_of(&object)).filter(|it| !it.is_empty()));
-    let Some(mut why) = fetch(&mut controller, &object).await? else { return Ok(FAILED) };
-    let query = [("object", object), ("limit", "3".to_owned())];
+    let mut controller =
+        Controller::announced(target.clone()).or_tenant(Some(scope.namespace.as_str()).filter(|it| !it.is_empty()));
+
+    let Some(object) = &scope.object else {
+        let view = controller.with_retries(async |at| fetch_failures(at, &scope).await).await?;
+        let output = Output { why: None, recent_failures: Some(Recent::Known(view)) };
+        show(arguments.output, &output, |wide, paint| render_failures(&output, &scope, wide, paint))?;
+        return Ok(SUCCESS);
+    };
+
+    let Some(mut why) = fetch(&mut controller, object).await? else { return Ok(FAILED) };
+    let query = [("object", object.clone()), ("limit", "3".to_owned())];
     why.changes = controller.with_retries(async |at| history::fetch(at, &query).await).await?;
-    show(arguments.output, &why, |wide, paint| render(&why, wide, paint))?;
+    let mut output = Output { why: Some(&why), recent_failures: None };
+    if scope.has_requests() {
+        // Without retries, because the rest is worth printing at once.
+        output.recent_failures =
+            Some(match with_timeout("the controller", fetch_failures(&mut controller, &scope)).await {
+                Ok(view) => Recent::Known(view),
+                Err(error) => Recent::Unknown { error: error.to_string() },
+            });
+    }
+
+    show(arguments.output, &output, |wide, paint| {
+        render(&why, render_failures(&output, &scope, wide, paint), wide, paint)
+    })?;
     Ok(match (&why.stale_reason, why.live) {
         (Some(_), _) => UNKNOWN,
         (None, true) => SUCCESS,
@@ -47,6 +88,27 @@ pub(super) async fn fetch(controller: &mut Controller, object: &str) -> Result<O
         return Ok(None);
     }
     Ok(Some(reply.success()?.read()?))
+}
+
+async fn fetch_failures(controller: &mut Controller, scope: &Scope) -> Result<RecentFailures, ClientError> {
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    query.append_pair("namespace", &scope.namespace);
+    if let Some(object) = &scope.object {
+        query.append_pair("object", object);
+    }
+    controller.view(&format!("/v1/failures?{}", query.finish())).await
+}
+
+fn render_failures(output: &Output<'_>, scope: &Scope, wide: bool, paint: Paint) -> String {
+    match &output.recent_failures {
+        None => String::new(),
+        Some(Recent::Unknown { error }) => format!("Recent failures are unknown: {}\n", sanitize(error)),
+        // Only login callbacks count for a policy, so "no request failed" would be wrong while its rate limit is hit.
+        Some(Recent::Known(view)) if scope.kind() == ObjectKind::RoutePolicy && view.failures.groups.is_empty() => {
+            String::new()
+        }
+        Some(Recent::Known(view)) => failures::render(view, &scope.to_string(), SystemTime::now(), wide, paint),
+    }
 }
 
 /// Renders the one-line summary.
@@ -69,7 +131,7 @@ fn headline(why: &Why, paint: Paint) -> String {
     format!("{}{generation} is {summary}{acme}\n", sanitize(&why.object.reference))
 }
 
-fn render(why: &Why, wide: bool, paint: Paint) -> String {
+fn render(why: &Why, failures: String, wide: bool, paint: Paint) -> String {
     let mut head = headline(why, paint);
     if let Some(stale_reason) = &why.stale_reason {
         head += &format!("  This may describe an earlier version: {}\n", sanitize(stale_reason));
@@ -104,7 +166,8 @@ fn render(why: &Why, wide: bool, paint: Paint) -> String {
     if !changes.is_empty() {
         changes.insert_str(0, &format!("\n{}\n", paint.strong("LATEST CHANGES")));
     }
-    let parts = [head, agents(why, wide, paint), columns::render(["BACKEND", "READY ENDPOINTS"], &backends, paint)];
+    let backends = columns::render(["BACKEND", "READY ENDPOINTS"], &backends, paint);
+    let parts = [head, failures, agents(why, wide, paint), backends];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
         + &certificates::render(std::slice::from_ref(&why.object), wide, paint)
         + &changes
@@ -147,7 +210,7 @@ mod tests {
                 { "type": "Warning", "reason": x, "message": x }, { "type": "Normal", "reason": x, "message": x },
             ] },
         });
-        let text = render(&serde_json::from_value(why).unwrap(), true, Paint::plain());
+        let text = render(&serde_json::from_value(why).unwrap(), String::new(), true, Paint::plain());
         assert_eq!(text.matches(&sanitize(x)).count(), 15, "{text:?}");
         assert!(!text.contains('\x1b') && text.contains("is UNCERTAIN\n"), "{text:?}");
     }

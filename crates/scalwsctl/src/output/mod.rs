@@ -2,8 +2,10 @@
 
 pub(crate) mod certificates;
 pub(crate) mod columns;
+pub(crate) mod failures;
 pub mod health;
 pub(crate) mod objects;
+pub(crate) mod traffic;
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;

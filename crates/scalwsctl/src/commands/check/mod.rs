@@ -4,6 +4,7 @@ mod controllers;
 mod installation;
 mod policies;
 mod rbac;
+mod requests;
 pub(super) mod snapshot;
 
 use std::time::SystemTime;
@@ -105,6 +106,7 @@ pub(super) fn evaluate(snapshot: &Snapshot, target: &Target, now: SystemTime) ->
     // A leader that cannot list the hosts has paused or is starting, which the checks above report.
     findings.extend(snapshot.hosts.iter().flatten().flatten().filter_map(contested_host));
     findings.extend(snapshot.policies.iter().flat_map(foreign_policies));
+    findings.extend(snapshot.failing.iter().flat_map(|failing| requests::evaluate(failing, target)));
     findings
 }
 

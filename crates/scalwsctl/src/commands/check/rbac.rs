@@ -34,6 +34,7 @@ pub(super) async fn denied(cluster: &Cluster, installation: &Installation) -> Re
         if is_off("gateway.networking.k8s.io", "--gateway-api") && rule["resources"][0] != "referencegrants"
             || is_off("scalws.io", "--gateway-api") && rule["resources"][0] == "proxyfleettemplates"
             || is_off("networking.k8s.io", "--ingress")
+            || rule["resourceNames"][0] == "history" && installation.flag("--history-secret").is_none()
         {
             continue;
         }
@@ -75,6 +76,7 @@ fn review(installation: &Installation, scope: Option<&str>, rule: &Value, resour
     let account = installation.deployment["spec"]["template"]["spec"]["serviceAccountName"].as_str();
     let name = match resource {
         _ if rule["resourceNames"].is_null() => None,
+        "secrets" if rule["resourceNames"][0] == "history" => installation.flag("--history-secret"),
         "secrets" => installation.flag("--ca-secret"),
         "configmaps" => installation.flag("--ca-configmap"),
         _ => installation.flag("--lease"),

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use http::Method;
 use serde_json::Value;
 use status::{Overview, OwnerStatus};
+use traffic_views::FailingObjects;
 
 use super::{policies, rbac};
 use crate::client::cluster::{CHART_SELECTOR, Cluster, Installation, text};
@@ -30,6 +31,8 @@ pub(crate) struct Snapshot {
     pub overview: Option<Fetched<Overview>>,
     /// The owners of the hosts, if the leader is reachable.
     pub hosts: Option<Fetched<Vec<OwnerStatus>>>,
+    /// The objects whose requests fail most, if the leader is reachable.
+    pub failing: Option<Fetched<FailingObjects>>,
     /// The foreign policies in a cluster whose leader is reachable.
     pub policies: Option<policies::Search>,
 }
@@ -83,6 +86,7 @@ impl Snapshot {
         snapshot.overview = Some(with_timeout("the leader", controller.overview()).await);
         if matches!(snapshot.overview, Some(Ok(_))) {
             snapshot.hosts = Some(with_timeout("the leader", controller.owners()).await);
+            snapshot.failing = Some(with_timeout("the leader", controller.view("/v1/failing-objects")).await);
         }
         if let (Target::Cluster(cluster), Some(Ok(_))) = (target, &snapshot.overview) {
             snapshot.policies = Some(policies::search(cluster, &mut controller).await);

@@ -1,77 +1,98 @@
-//! `scalwsctl top` polls the overview every second and redraws the terminal.
+//! `scalwsctl top` shows the agents, or the backend pods of an object, and redraws the terminal every second.
 
+mod backends;
+mod rates;
 mod screen;
+mod terminal;
 
 use std::io::{IsTerminal as _, stdout};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
-use ratatui::DefaultTerminal;
-use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
+use anyhow::{Result, ensure};
+use futures_util::stream::unfold;
+use traffic_views::Subject;
 
-use crate::client::{Controller, Target, with_timeout};
-use crate::exit_code::SUCCESS;
+use crate::cli::reference::Scope;
+use crate::cli::{Format, TopArguments};
+use crate::client::{ClientError, Controller, Target, Watch, with_timeout};
+use crate::exit_code::{FAILED, SUCCESS, USAGE};
+use crate::output::{format_duration, print_error, print_note, show};
+use backends::Backends;
+use rates::Window;
 use screen::Screen;
+use terminal::View as _;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How many rows Page Up and Page Down move.
-const PAGE: isize = 10;
 
-pub(super) async fn run(target: &Target) -> Result<u8> {
+pub(super) async fn run(target: &Target, arguments: &TopArguments) -> Result<u8> {
+    if arguments.object.is_empty() {
+        show_agents(target).await?;
+        return Ok(SUCCESS);
+    }
+    let scope =
+        match Scope::with_requests(&arguments.object, arguments.namespace.as_deref(), target.default_namespace()) {
+            Ok(scope) => scope,
+            Err(error) => {
+                print_error(&error);
+                return Ok(USAGE);
+            }
+        };
+
+    // The first frame only starts the measurement: the proxies did not count for all of its interval.
+    let controller = Controller::at(target.clone());
+    let Some((watch, _)) = super::watch::start(controller, &scope, Subject::Rates).await? else { return Ok(FAILED) };
+    if stdout().is_terminal() && matches!(arguments.output, Format::Text | Format::Wide) {
+        show_backends(watch, &scope, arguments.window).await?;
+    } else {
+        print_backends(watch, &scope, arguments).await?;
+    }
+    Ok(SUCCESS)
+}
+
+async fn show_agents(target: &Target) -> Result<()> {
     ensure!(stdout().is_terminal(), "`top` needs a terminal; use `scalwsctl agents` for one-time output");
     let mut controller = Controller::at(target.clone());
     let mut screen = Screen::default();
     // Connect before entering the alternate screen, so that errors stay visible.
     let first = controller.with_retries(Controller::overview).await?;
     screen.take(controller.source(), Ok(first));
-    let mut terminal = ratatui::try_init().context("failed to initialize the terminal")?;
-    let result = event_loop(controller, screen, &mut terminal).await;
-    ratatui::restore();
-    result.map(|()| SUCCESS)
+
+    let responses = unfold(controller, async |mut controller| {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let response = with_timeout("the controller", controller.overview()).await;
+        Some(((controller.source(), response), controller))
+    });
+    terminal::show(screen, responses).await
 }
 
-async fn event_loop(mut controller: Controller, mut screen: Screen, terminal: &mut DefaultTerminal) -> Result<()> {
-    let (sender, mut responses) = mpsc::channel(1);
-    tokio::spawn(async move {
-        loop {
+async fn show_backends(watch: Watch, scope: &Scope, window: Duration) -> Result<()> {
+    let screen = Backends::new(watch.source(), scope.to_string(), Window::new(window));
+    let responses = unfold(watch, async |mut watch| {
+        let response = watch.next().await;
+        if response.is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let response = with_timeout("the controller", controller.overview()).await;
-            if sender.send((controller.source(), response)).await.is_err() {
-                return;
-            }
         }
+        Some(((watch.source(), response), watch))
     });
-    let (typed, mut events) = mpsc::channel(16);
-    std::thread::spawn(move || while event::read().is_ok_and(|event| typed.blocking_send(event).is_ok()) {});
-    let mut terminated = signal(SignalKind::terminate())?;
-    let mut last_update = Instant::now();
-    loop {
-        terminal.draw(|frame| screen.draw(frame, last_update.elapsed()))?;
-        tokio::select! {
-            Some((source, response)) = responses.recv() => {
-                if response.is_ok() {
-                    last_update = Instant::now();
-                }
-                screen.take(source, response);
-            }
-            event = events.recv() => match event {
-                Some(Event::Key(key)) => match key.code {
-                    KeyCode::Char('q') | KeyCode::Esc => return Ok(()),
-                    KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => return Ok(()),
-                    KeyCode::Down | KeyCode::Char('j') => screen.select(1),
-                    KeyCode::Up | KeyCode::Char('k') => screen.select(-1),
-                    KeyCode::PageDown => screen.select(PAGE),
-                    KeyCode::PageUp => screen.select(-PAGE),
-                    _ => {}
-                },
-                Some(_) => {}
-                None => return Ok(()),
-            },
-            _ = terminated.recv() => return Ok(()),
-            // Keep updating the displayed age while the controller is unresponsive.
-            () = tokio::time::sleep(POLL_INTERVAL) => {}
-        }
+    terminal::show(screen, responses).await
+}
+
+/// Prints one table at the end of the window.
+async fn print_backends(mut watch: Watch, scope: &Scope, arguments: &TopArguments) -> Result<()> {
+    print_note(&format!("# {}", watch.source()));
+    print_note(&format!("# measuring {scope} for {}", format_duration(arguments.window)));
+
+    let mut window = Window::new(Duration::MAX);
+    // Ending at the frame that is nearest to the end of the window keeps jitter from adding a second.
+    let end = Instant::now() + arguments.window.saturating_sub(POLL_INTERVAL / 2);
+    while Instant::now() < end {
+        let frame = match watch.next().await {
+            Err(ClientError::Transient(_)) => watch.next().await?,
+            result => result?,
+        };
+        window.add(frame, Instant::now());
     }
+
+    let summary = window.summary();
+    show(arguments.output, &summary, |_, paint| summary.render(&scope.to_string(), paint))
 }

@@ -1,4 +1,4 @@
-//! Draws the `top` screen.
+//! Draws the `top` screen of the agents.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -12,6 +12,7 @@ use ratatui::text::Line;
 use ratatui::widgets::{Block, Borders, Paragraph, RenderDirection, Row, Sparkline, Table, TableState, Wrap};
 use status::{AgentState, AgentStatus, Overview};
 
+use super::terminal::{STALE, View};
 use crate::client::ClientError;
 use crate::commands::agents::{is_healthy, micros, state_counts};
 use crate::output::health::StatusExt as _;
@@ -21,8 +22,6 @@ use crate::output::{format_duration, sanitize};
 const HISTORY: usize = 512;
 /// The graph's minimum range in microseconds. It equals the lag threshold, so that noise looks flat.
 const SCALE: u64 = 1_000_000;
-/// The age at which data is marked stale.
-const STALE: Duration = Duration::from_secs(3);
 /// The maximum lines in the fleet and object sections.
 const LINES: usize = 5;
 
@@ -37,8 +36,10 @@ pub(super) struct Screen {
     table: TableState,
 }
 
-impl Screen {
-    pub(super) fn take(&mut self, source: String, response: Result<Overview, ClientError>) {
+impl View for Screen {
+    type Update = Overview;
+
+    fn take(&mut self, source: String, response: Result<Overview, ClientError>) {
         match response {
             Ok(mut overview) => {
                 let agents = overview.fleets.iter().flat_map(|fleet| &fleet.agents);
@@ -53,13 +54,11 @@ impl Screen {
         }
     }
 
-    /// Moves the selection by `rows`.
-    pub(super) fn select(&mut self, rows: isize) {
+    fn select(&mut self, rows: isize) {
         self.table.select(Some(self.table.selected().unwrap_or(0).saturating_add_signed(rows)));
     }
 
-    /// Draws the screen. `age` is the time since the last successful poll.
-    pub(super) fn draw(&mut self, frame: &mut Frame<'_>, age: Duration) {
+    fn draw(&mut self, frame: &mut Frame<'_>, age: Duration) {
         let is_stale = self.error.is_some() || age > STALE;
         let mut head = vec![Line::from(self.source.clone()).bold()];
         if is_stale {
@@ -89,7 +88,9 @@ impl Screen {
             frame.buffer_mut().set_style(body, Style::new().fg(Color::Reset).dim());
         }
     }
+}
 
+impl Screen {
     fn fleets(&self) -> Vec<Line<'static>> {
         let lines = self.overview.fleets.iter().take(LINES).map(|fleet| {
             let name = format!("{}, generation {}: ", sanitize(&fleet.name), fleet.generation);
