@@ -29,10 +29,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::net::UnixListener;
 use tower::ServiceExt as _;
+use traffic_views::Query;
 
 use crate::clock;
 use crate::handler::Proxy;
 use crate::reload::{Cause, Loader, ReloadError};
+use crate::telemetry::views::QUERY_PARTS_MAX;
 use crate::tls::Ticketer;
 use crate::upstream::member_sets::{Members, MembersError};
 
@@ -84,6 +86,7 @@ impl Admin {
                 "/v1/traffic",
                 post(async |admin: State<Admin>| json(StatusCode::OK, &admin.proxy.telemetry.traffic.take())),
             )
+            .route("/v1/views", post(views))
             .route("/v1/upstreams", get(list_sets).put(put_sets))
             .route("/v1/upstreams/", set.clone())
             .route("/v1/upstreams/{*set}", set)
@@ -155,6 +158,22 @@ async fn metrics(admin: State<Admin>) -> impl IntoResponse {
         Ok::<_, Infallible>(chunk)
     });
     ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], Body::from_stream(chunks))
+}
+
+async fn views(admin: State<Admin>, body: Body) -> Result<Response, Response> {
+    let query: Query = read(body).await?;
+    let parts = query.failures.len() + query.watches.len();
+    if parts > QUERY_PARTS_MAX {
+        let why = format!("the query has {parts} scopes and watches, and at most {QUERY_PARTS_MAX} are allowed");
+        return Err(error(StatusCode::BAD_REQUEST, &why));
+    }
+
+    // This visits every route, and the other threads also serve requests.
+    let reporting = tokio::task::spawn_blocking(move || {
+        let ejections = admin.proxy.snapshot.load_full().ejections(&query.failures);
+        json(StatusCode::OK, &admin.proxy.telemetry.views.report(&query, ejections, clock::now_ms()))
+    });
+    reporting.await.map_err(|why| error(StatusCode::INTERNAL_SERVER_ERROR, &why.to_string()))
 }
 
 async fn put_freshness(admin: State<Admin>, body: Body) -> Result<StatusCode, Response> {

@@ -10,6 +10,8 @@ macro_rules! reasons {
         }
 
         impl Reason {
+            /// The variants.
+            pub const ALL: [Reason; Reason::CODES.len()] = [$(Reason::$name),*];
             /// The codes, in variant order.
             pub const CODES: [&str; [$($code),*].len()] = [$($code),*];
         }

@@ -274,6 +274,11 @@ impl<F, H> Router<F, H> {
         self.fragments.len()
     }
 
+    /// Visits every fragment. Too slow for the request path.
+    pub fn for_each_fragment(&self, visit: &mut impl FnMut(&Fragment<F>)) {
+        self.fragments.for_each(&mut |_, fragment| visit(fragment));
+    }
+
     /// Returns all tables, sorted by name. Too slow for the request path.
     pub fn hosts(&self) -> Vec<Arc<HostTable<F, H>>> {
         let mut out = Vec::new();

@@ -223,6 +223,7 @@ async fn serve(
         path
     });
     tokio::spawn(Arc::clone(&worker.loader).maintain());
+    tokio::spawn(sweep_views(Arc::clone(&worker.proxy)));
     let hangup_reloads = hangup.is_some();
     let mut hangup = match hangup {
         Some(hangup) => hangup,
@@ -255,4 +256,13 @@ async fn serve(
         let _gone = std::fs::remove_file(path);
     }
     Ok(())
+}
+
+/// Sweeps the traffic views twice a minute, on a thread that serves no requests.
+async fn sweep_views(proxy: Arc<Proxy>) {
+    loop {
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        let proxy = Arc::clone(&proxy);
+        let _panicked = tokio::task::spawn_blocking(move || proxy.sweep_views()).await;
+    }
 }

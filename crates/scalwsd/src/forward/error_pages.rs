@@ -11,7 +11,7 @@ use router::Reason;
 use tokio::time::Instant;
 
 use super::in_flight::{InFlight, is_request_sent};
-use super::local_response;
+use super::{describe_error, local_response};
 use crate::budget::Charge;
 use crate::policy::PolicyEvaluation;
 use crate::protocol::body::ResponseBody;
@@ -165,6 +165,7 @@ impl ErrorPages {
         }
         record.reason = Some(reason);
         record.set_status(response.status());
+        describe_error(response.headers_mut(), &mut record, reason, status);
 
         let in_flight = Box::new(InFlight { record, connection });
         for_client(ResponseBody::upstream(response, TIMEOUT_MS, None, in_flight))

@@ -5,8 +5,10 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use router::Reason;
 
+use super::proxy_status::{ERROR_HEADERS, describe_error};
 use crate::policy::Denial;
 use crate::protocol::body::{BodyEnd, ResponseBody};
+use crate::protocol::headers::HeaderEdits;
 use crate::telemetry::RequestRecord;
 
 /// Marks an error response that the proxy generated.
@@ -40,15 +42,26 @@ pub fn denied(mut record: Box<RequestRecord>, denial: Denial) -> Response<Respon
     if denial.subject.is_some() {
         record.subject = denial.subject;
     }
+
+    let has_own_body = denial.body.is_some();
     let mut response = match denial.body {
         Some(body) => fixed_response(record, denial.reason, denial.status, body),
         None => local_response(record, denial.reason, denial.status),
     };
-    response.headers_mut().extend(denial.headers);
+
+    // An authentication service may send these too.
+    let is_error = is_local_error(&response);
+    let headers = response.headers_mut();
+    headers.extend(denial.headers.into_iter().filter(|(name, _)| !(is_error && ERROR_HEADERS.contains(name))));
+
+    // A policy may hide a path by imitating the backend's 404.
+    if has_own_body && denial.status == StatusCode::NOT_FOUND {
+        HeaderEdits::removing(&ERROR_HEADERS).apply_exact(headers);
+    }
     response
 }
 
-/// Returns a response with this body and no headers, and finishes `record`.
+/// Returns a response with this body, and finishes `record`. Only an error has headers.
 pub fn fixed_response(
     mut record: Box<RequestRecord>,
     reason: Reason,
@@ -63,6 +76,7 @@ pub fn fixed_response(
     *response.status_mut() = status;
     if status >= StatusCode::BAD_REQUEST {
         response.extensions_mut().insert(LocalError);
+        describe_error(response.headers_mut(), &mut record, reason, status);
     }
     response
 }

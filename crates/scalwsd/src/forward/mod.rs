@@ -10,6 +10,7 @@ mod in_flight;
 mod local_response;
 mod long_lived;
 mod mirror;
+mod proxy_status;
 mod response;
 mod response_rewrite;
 pub mod session_token;
@@ -41,6 +42,7 @@ use destination::Destination;
 pub(crate) use destination::Shares;
 pub(crate) use local_response::is_local_error;
 pub use local_response::{denied, fixed_response, local_response};
+pub use proxy_status::describe_error;
 use response_rewrite::Replacements;
 use upgrade::UpgradeRequest;
 
@@ -94,11 +96,15 @@ impl<'a> ForwardContext<'a> {
 
         let mut plan = match self.plan(head, source).await {
             Ok(plan) => plan,
-            Err(error) => return denied(record, error.into()),
+            Err(error) => {
+                record.read_request_id(&head.headers);
+                return denied(record, error.into());
+            }
         };
         if let Some(series) = plan.destination.service.and_then(|service| self.series.of_backend(service)) {
             record.series = Some(series.clone());
         }
+        record.uses_error_backend = plan.destination.is_fallback;
 
         // The block drops the request before the wait for an error page.
         let result = {
@@ -109,7 +115,10 @@ impl<'a> ForwardContext<'a> {
                         self.charge.unless_evicted(pin!(self.send(&mut request, &plan, source, &mut record))).await;
                     sent.unwrap_or_else(|| Err(SendError::evicted()))
                 }
-                Err(error) => Err(error),
+                Err(error) => {
+                    record.read_request_id(&head.headers);
+                    Err(error)
+                }
             }
         };
         self.finish(result, plan, record, head.version).await

@@ -5,7 +5,7 @@ use hyper::body::Body;
 use router::Reason;
 
 use super::in_flight::{InFlight, is_request_sent};
-use super::{ForwardContext, Plan, local_response};
+use super::{ForwardContext, Plan, describe_error, local_response};
 use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::for_client;
 use crate::telemetry::RequestRecord;
@@ -38,6 +38,7 @@ impl ForwardContext<'_> {
         if plan.destination.is_fallback {
             record.reason = Some(Reason::NoEndpoints);
             record.explain("the pool has no members; using the error backend");
+            describe_error(response.headers_mut(), &mut record, Reason::NoEndpoints, StatusCode::SERVICE_UNAVAILABLE);
         }
 
         let idle_ms = self.forward.timeouts.idle_ms;

@@ -18,7 +18,7 @@ pub(super) async fn run(
     routed: &Routed<'_>,
     source: &RequestSource<'_>,
     evaluation: &PolicyEvaluation<'_>,
-    record: Box<RequestRecord>,
+    mut record: Box<RequestRecord>,
     head: &mut Parts,
     mut body: UnreadBody,
     charge: &Charge,
@@ -64,5 +64,7 @@ pub(super) async fn run(
             Denial::new(Reason::Misdirected, StatusCode::MISDIRECTED_REQUEST, "the route does not serve HTTP")
         }
     };
+
+    record.read_request_id(&head.headers);
     denied(record, local.or_overloaded(charge))
 }

@@ -10,7 +10,6 @@ use router::{EarlyResponse, RequestInfo};
 use super::routing::Routed;
 use crate::budget::Charge;
 use crate::forward::denied;
-use crate::peer::Peer;
 use crate::policy::{Denial, LoginCookies, LoginRequest, PolicyEvaluation};
 use crate::protocol::body::ResponseBody;
 use crate::protocol::headers::subrequest::Subrequest;
@@ -22,7 +21,7 @@ use crate::telemetry::RequestRecord;
 /// Returns the response to the callback, login or logout path.
 pub(super) async fn respond(
     snapshot: &Snapshot,
-    peer: &Peer,
+    record: &mut RequestRecord,
     source: &RequestSource<'_>,
     info: &RequestInfo<'_>,
     head: &Parts,
@@ -36,7 +35,8 @@ pub(super) async fn respond(
         return EarlyResponse::Loop.into();
     }
 
-    let lookup = ListenerLogins { snapshot, listener: peer.listener };
+    record.login_policy = snapshot.logins.policy_of_path(info.path);
+    let lookup = ListenerLogins { snapshot, listener: record.peer.listener };
     let request = LoginRequest { info, cookies: head.extensions.get(), lookup: &lookup, charge };
     charge.unless_evicted(pin!(snapshot.logins.respond(&request))).await.unwrap_or_else(Denial::overloaded)
 }

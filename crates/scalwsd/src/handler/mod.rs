@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 use self::routing::{Routed, Unrouted};
 use crate::budget::{Budget, Charge, Reservation};
-use crate::forward::{denied, grpc, grpc_web, is_local_error};
+use crate::forward::{denied, describe_error, grpc, grpc_web, is_local_error};
 use crate::peer::{OpenConnections, Peer};
 use crate::policy::{Denial, LoginCookies, PolicyEvaluation, PolicyInput, expand_headers};
 use crate::protocol::body::{ReceivedBody, ResponseBody, UnreadBody};
@@ -67,6 +67,11 @@ impl Proxy {
     pub fn metrics(&self) -> &Metrics {
         &self.telemetry.metrics
     }
+
+    /// Frees the failures and watches that have expired, and the failures of deleted namespaces. Visits every route.
+    pub fn sweep_views(&self) {
+        self.telemetry.views.sweep(|| self.snapshot.load_full().namespaces(), crate::clock::now_ms());
+    }
 }
 
 /// Handles the requests of one connection.
@@ -89,8 +94,8 @@ impl Handler {
         !self.is_draining() && !self.proxy.terminating_file.get().is_some_and(|file| file.exists())
     }
 
-    /// Counts and logs an HTTP/1 request whose head was rejected with `status`. `head` has what is known of it.
-    pub(crate) fn record_unparsed(&self, peer: &Arc<Peer>, head: &Parts, status: StatusCode) {
+    /// Returns the response to an HTTP/1 request whose head was rejected with `status`. `head` has what is known of it.
+    pub(crate) fn handle_unparsed(&self, peer: &Arc<Peer>, head: &Parts, status: StatusCode) -> Response<()> {
         let snapshot = self.proxy.snapshot.load();
         let options = &snapshot.listeners.get(&peer.listener).unwrap_or(&self.accepted_by).options;
         let telemetry = Arc::clone(&self.proxy.telemetry);
@@ -108,6 +113,11 @@ impl Handler {
             StatusCode::URI_TOO_LONG => "the request target is too long",
             _ => "the request is not valid HTTP/1",
         });
+
+        let mut response = Response::new(());
+        *response.status_mut() = status;
+        describe_error(response.headers_mut(), &mut record, Reason::BadRequest, status);
+        options.decorate(response, false)
     }
 
     /// Returns the response to a request. `rejection` is set if its HTTP/1 framing is ambiguous.
@@ -135,6 +145,7 @@ impl Handler {
         let authority = match validate_head(head, peer.is_https(&options.forwarding), rejection) {
             Ok(authority) => authority,
             Err(rejection) => {
+                record.read_request_id(&head.headers);
                 let host_options = sni_host.as_ref().map(MatchedHost::options).unwrap_or_default();
                 let response = routing::malformed(record, &rejection, head.version);
                 return options.decorate(response, client.https && !host_options.omit_hsts);
@@ -160,6 +171,7 @@ impl Handler {
         ) {
             Ok(routed) => routed,
             Err(unrouted) => {
+                record.read_request_id(&head.headers);
                 let source = peer.request_source(client, &authority, &options.forwarding, head.version, None);
                 let path = router::normalize(head.uri.path()).unwrap_or_default();
                 let info = source.request_info(head, &path, None, &budget);
@@ -168,7 +180,7 @@ impl Handler {
                     decoration.omit_expanded();
                 }
                 if let Unrouted::Early(EarlyResponse::LoginPath) = unrouted {
-                    let response = Box::pin(login::respond(&snapshot, peer, &source, &info, head, charge)).await;
+                    let response = Box::pin(login::respond(&snapshot, &mut record, &source, &info, head, charge)).await;
                     return decoration.apply(denied(record, response));
                 }
                 return decoration.apply(unrouted.respond(record, head.version, || self.is_healthy()));
@@ -201,9 +213,11 @@ impl Handler {
                 action::run(&routed, &source, &evaluation, record, head, body, charge).await
             }
             Err(denial) if denial.is_login_page() => {
+                record.read_request_id(&head.headers);
                 Box::pin(login::page(&routed, &source, &evaluation, record, head, denial, charge)).await
             }
             Err(mut denial) => {
+                record.read_request_id(&head.headers);
                 login_cookies = denial.take_login_cookies();
                 denied(record, denial.or_overloaded(charge))
             }
@@ -395,6 +409,9 @@ async fn admit(
     record.subject = evaluation.take_subject().map(Into::into);
     // No result is reliable once the budget is spent.
     routed.budget.check()?;
-    decided.ok_or_else(Denial::overloaded)??;
+    if let Err(denial) = decided.ok_or_else(Denial::overloaded)? {
+        record.is_cause_foreign = evaluation.is_foreign(&denial, found.fragment.payload().series.local().namespace());
+        return Err(denial);
+    }
     Ok(expanded_memory)
 }

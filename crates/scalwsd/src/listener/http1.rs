@@ -114,10 +114,7 @@ async fn serve_requests(
                 // Boxed, so that an idle connection does not hold the state of a request.
                 box_in_place(|| exchange(connection, head, handler, peer, charge)).await?
             }
-            Some(Err(status)) => {
-                handler.record_unparsed(peer, &head::summarize(&connection.input()), status);
-                Box::pin(reject(connection, status)).await?
-            }
+            Some(Err(status)) => Box::pin(reject(connection, handler, peer, status)).await?,
             None => Next::Close,
         };
         if next == Next::Request {
@@ -297,11 +294,15 @@ async fn upgrade(
 }
 
 /// Responds to bytes that are not a request head.
-async fn reject(connection: &mut Connection, status: StatusCode) -> io::Result<Next> {
+async fn reject(
+    connection: &mut Connection,
+    handler: &Handler,
+    peer: &Arc<Peer>,
+    status: StatusCode,
+) -> io::Result<Next> {
     let mut out = Vec::new();
     {
-        let mut response = Response::new(());
-        *response.status_mut() = status;
+        let mut response = handler.handle_unparsed(peer, &head::summarize(&connection.input()), status);
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         encode::response(&mut out, &response, Version::HTTP_11, Some(Framing::Length(0)));
     }

@@ -53,7 +53,7 @@ impl From<EarlyResponse> for Denial {
 }
 
 impl Denial {
-    /// Creates a denial. `why` goes to the access log, never to the client.
+    /// Creates a denial. `why` goes to the access log and, without its quoted text, to the traffic views.
     pub fn new(reason: Reason, status: StatusCode, why: impl Into<Cow<'static, str>>) -> Denial {
         Denial { reason, status, why: why.into(), headers: Vec::new(), body: None, subject: None }
     }

@@ -1,10 +1,10 @@
 //! Evaluates a route's policies for one request, and applies their header changes.
 
-use config::AuthExemption;
+use config::{AuthExemption, PolicyName};
 use futures_util::future::{FutureExt, select_all};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
-use router::{CheckedRequest, EarlyResponse, Pending, RequestInfo};
+use router::{Check, CheckedRequest, EarlyResponse, Pending, Reason, RequestInfo};
 
 use super::cors::{Cors, Grant};
 use super::external::AuthOutput;
@@ -21,6 +21,8 @@ use crate::protocol::headers::{self, HeaderEdits, X_REQUEST_ID};
 #[derive(Debug)]
 pub struct PolicyEvaluation<'a> {
     checks: &'a RouteChecks,
+    /// The last check that has begun, which is the one that denies a request.
+    last_check: Check,
     /// The CORS policy, and what it grants to the request.
     cors: Option<(&'a Cors, Option<Grant>)>,
     auth_output: AuthOutput,
@@ -62,7 +64,16 @@ impl<'a> PolicyEvaluation<'a> {
         });
         let auth_output = AuthOutput::default();
         let response_values = Vec::new();
-        PolicyEvaluation { checks, cors, auth_output, response_values, has_valid_token: false, extras: None }
+        let last_check = Check::Route;
+        PolicyEvaluation {
+            checks,
+            last_check,
+            cors,
+            auth_output,
+            response_values,
+            has_valid_token: false,
+            extras: None,
+        }
     }
 
     fn policies(&self) -> impl DoubleEndedIterator<Item = &'a PolicyState> + use<'a> {
@@ -124,6 +135,7 @@ impl<'a> PolicyEvaluation<'a> {
         // One claim is enough, because the limits that count by it directly follow the authentication of their policy.
         let mut claim: Option<CountedClaim> = None;
         for check in checks.order() {
+            self.last_check = check;
             match checks.run(check, &request)? {
                 None => {}
                 Some(Pending::Limits(at)) => {
@@ -374,6 +386,23 @@ impl<'a> PolicyEvaluation<'a> {
     pub(crate) fn is_denied_by_login_of(&self, namespace: &str) -> bool {
         let Some(at) = self.extras.as_ref().and_then(|extras| extras.denying_login) else { return false };
         self.checks.policies()[at..].iter().all(|policy| policy.name().namespace == namespace)
+    }
+
+    /// Returns whether `denial` may be from the fleet, or from a policy of another namespace than `namespace`.
+    pub(crate) fn is_foreign(&self, denial: &Denial, namespace: &str) -> bool {
+        let all = self.checks.policies();
+        let deciding = match self.last_check {
+            // Only the fleet blocks addresses before the policies run.
+            Check::Route => return denial.reason == Reason::Address,
+            Check::DenyList(at)
+            | Check::Limits(at)
+            | Check::Rules(at)
+            | Check::Access(at)
+            | Check::LimitsAfterAccess(at) => &all[at..=at],
+            Check::Preflight | Check::DeferredRules(_) => all,
+        };
+        let mut names = deciding.iter().map(|policy| policy.name());
+        names.any(|name| name.namespace != namespace || name.variant == PolicyName::GLOBAL_AUTH)
     }
 
     /// Makes a tunnel or a body without a length end with the sessions that have admitted its request.

@@ -71,6 +71,8 @@ struct Shard {
 #[derive(Debug)]
 pub(super) struct Limits {
     id: u64,
+    /// The object that sets the limits, as `namespace/name`.
+    source: Box<str>,
     rates: Box<[Rate]>,
     concurrent: Option<u32>,
     exempt: Networks,
@@ -95,6 +97,7 @@ struct Rate {
     interval_ns: u64,
     /// How far a client may be ahead of the rate.
     tolerance_ns: u64,
+    configured: config::Rate,
 }
 
 /// Counts a request against a concurrency limit until dropped.
@@ -139,7 +142,7 @@ impl Rate {
 
         // A changed rate gets new counters. Debt from a slow rate would block clients long after it is raised.
         let id = counters.hasher.hash_one((policy, rate.requests, rate.seconds, rate.burst));
-        Rate { id, interval_ns, tolerance_ns }
+        Rate { id, interval_ns, tolerance_ns, configured: rate.clone() }
     }
 }
 
@@ -165,6 +168,7 @@ impl Limits {
 
         Ok(Limits {
             id: counters.hasher.hash_one(name),
+            source: format!("{}/{}", name.namespace, name.name).into(),
             rates: rates.into(),
             concurrent: limits.concurrent,
             exempt: Networks::new(&limits.exempt),
@@ -216,12 +220,18 @@ impl Limits {
         let mut shard = self.counters.shard(key);
 
         // Check every limit before any counter changes.
-        if self.concurrent.is_some_and(|most| shard.in_flight.get(&key).copied().unwrap_or(0) >= most) {
-            return Err(Denial::new(Reason::Concurrent, self.status, "concurrent request limit exceeded"));
+        if let Some(most) = self.concurrent.filter(|most| shard.in_flight.get(&key).copied().unwrap_or(0) >= *most) {
+            drop(shard);
+            let why = format!("concurrent request limit exceeded: {} allows {most}", self.source);
+            return Err(Denial::new(Reason::Concurrent, self.status, why));
         }
         let owed = |rate: &Rate| shard.due.get(&(rate.id, client)).map_or(0, |due| due.saturating_sub(now_ns));
-        if self.rates.iter().any(|rate| owed(rate) > rate.tolerance_ns) {
-            return Err(self.rate_exceeded());
+        if let Some(exceeded) = self.rates.iter().find(|rate| owed(rate) > rate.tolerance_ns) {
+            drop(shard);
+            let config::Rate { requests, seconds, burst } = exceeded.configured;
+            let source = &self.source;
+            let why = format!("rate limit exceeded: {source} allows {requests} per {seconds} s and a burst of {burst}");
+            return Err(Denial::new(Reason::Rate, self.status, why));
         }
 
         if shard.due.len() + self.rates.len() > SHARD_MAX {
@@ -237,10 +247,6 @@ impl Limits {
         }
         *shard.in_flight.entry(key).or_default() += 1;
         Ok(Some(Slot { counters: Arc::clone(&self.counters), key }))
-    }
-
-    fn rate_exceeded(&self) -> Denial {
-        Denial::new(Reason::Rate, self.status, "rate limit exceeded")
     }
 
     pub(super) fn apply_after_access(&self) -> bool {
@@ -260,7 +266,10 @@ impl Limits {
 
         let Some(decision) = store.take(namespace, &self.stored_rates(policy, request)).await else { return Ok(()) };
         self.record(request, &decision, clock::now_ns());
-        if decision.is_admitted { Ok(()) } else { Err(self.rate_exceeded()) }
+        if decision.is_admitted {
+            return Ok(());
+        }
+        Err(Denial::new(Reason::Rate, self.status, format!("rate limit exceeded: {} counts fleet-wide", self.source)))
     }
 
     /// Names the counters with a hash that is the same on every proxy, and reveals no header value to the store.

@@ -51,15 +51,26 @@ impl Logins {
         self.exceptions.get(&carrier.to_name()).map(Arc::as_ref)
     }
 
+    /// Returns the namespace of each policy.
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = &str> {
+        self.policies.values().map(|policy| policy.name().namespace.as_str())
+    }
+
+    /// Returns the live policy that a path below [`OIDC_PATH_PREFIX`] names, as `RoutePolicy/namespace/name`.
+    pub(crate) fn policy_of_path(&self, path: &str) -> Option<Box<str>> {
+        let (name, endpoint) = split_path(path)?;
+        if !matches!(endpoint, "callback" | "login" | "logout") || !self.policies.contains_key(&name.to_name()) {
+            return None;
+        }
+        Some(format!("{}/{}/{}", PolicyName::ROUTE_POLICY, name.namespace, name.name).into())
+    }
+
     /// Returns the response to a request below [`OIDC_PATH_PREFIX`].
     pub(crate) async fn respond(&self, request: &LoginRequest<'_>) -> Denial {
         let info = request.info;
         let not_found = |why| Denial::new(Reason::Oidc, StatusCode::NOT_FOUND, why);
         let other_path = || not_found("not a callback, login or logout request");
-        let segments: Vec<_> = info.path.strip_prefix(OIDC_PATH_PREFIX).unwrap_or_default().splitn(3, '/').collect();
-        let [namespace, name, endpoint] = segments[..] else { return other_path() };
-        let variant = PolicyName::ROUTE_POLICY.to_owned();
-        let name = PolicyName { namespace: namespace.to_owned(), name: name.to_owned(), variant };
+        let Some((name, endpoint)) = split_path(info.path) else { return other_path() };
         let of_host = || request.lookup.policies_of_host(info.host).into_iter().find(|policy| *policy.name() == name);
 
         match (endpoint, info.method) {
@@ -92,4 +103,12 @@ impl Logins {
 
         Ok(login.finish_login(request, callback).await)
     }
+}
+
+/// Returns the policy that a path names, and the rest of the path.
+fn split_path(path: &str) -> Option<(PolicyName, &str)> {
+    let (namespace, rest) = path.strip_prefix(OIDC_PATH_PREFIX)?.split_once('/')?;
+    let (name, endpoint) = rest.split_once('/')?;
+    let variant = PolicyName::ROUTE_POLICY.to_owned();
+    Some((PolicyName { namespace: namespace.to_owned(), name: name.to_owned(), variant }, endpoint))
 }

@@ -5,6 +5,7 @@ mod listener_options;
 mod logins;
 pub mod route;
 pub(crate) mod stream;
+mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -104,7 +104,12 @@ pub struct Metrics {
     pub(crate) streams: StreamMetrics,
 }
 
-const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
+pub(super) const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
+
+/// Returns the index of a status into [`CLASSES`].
+pub(super) fn class_index(status: u16) -> usize {
+    usize::from(status / 100).clamp(1, 5) - 1
+}
 
 impl Default for Metrics {
     fn default() -> Metrics {
@@ -235,8 +240,7 @@ impl Metrics {
 
     /// Counts a response by status class.
     pub fn count_response(&self, status: http::StatusCode) {
-        let class = usize::from(status.as_u16() / 100).clamp(1, 5) - 1;
-        if let Some(counter) = self.by_class.get(class) {
+        if let Some(counter) = self.by_class.get(class_index(status.as_u16())) {
             counter.inc();
         }
     }

@@ -10,6 +10,7 @@ mod span;
 mod stream_metrics;
 mod stream_record;
 mod traffic_sampler;
+pub mod views;
 
 use std::io;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use span::Tracer;
 pub(crate) use stream_metrics::StreamProtocol;
 pub(crate) use stream_record::StreamRecord;
 use traffic_sampler::TrafficSampler;
+use views::Views;
 
 /// The telemetry outputs of the process.
 #[derive(Debug)]
@@ -35,6 +37,8 @@ pub struct Telemetry {
     /// `None` without a collector.
     tracer: Option<Tracer>,
     pub(crate) traffic: TrafficSampler,
+    /// The recent failures and the watches.
+    pub views: Views,
 }
 
 impl Telemetry {
@@ -49,7 +53,7 @@ impl Telemetry {
     pub(crate) fn with_options(access_log: &Destination, fields: Fields, route_limit: u32) -> io::Result<Telemetry> {
         let metrics = Arc::new(Metrics::with_route_limit(route_limit));
         let access_log = AccessLog::open(access_log, fields, Arc::clone(&metrics))?;
-        Ok(Telemetry { access_log, metrics, tracer: None, traffic: TrafficSampler::default() })
+        Ok(Telemetry { access_log, metrics, tracer: None, traffic: TrafficSampler::default(), views: Views::default() })
     }
 
     /// Exports the spans of traced routes if there are `settings`. Must be called within a Tokio runtime.

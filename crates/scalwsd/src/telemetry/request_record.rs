@@ -1,5 +1,7 @@
 //! Collects data about a request and emits its metrics, access log line and span when it ends.
 
+mod views;
+
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,9 +21,9 @@ use crate::budget::Reservation;
 use crate::peer::Peer;
 use crate::policy::Slot;
 use crate::protocol::body::{BodyEnd, BodyError, Progress, Stage};
-use crate::protocol::headers::has_grpc_type;
+use crate::protocol::headers::{X_REQUEST_ID, has_grpc_type, is_harmless_id};
 use crate::protocol::validate::Authority;
-use crate::upstream::{AttemptObserver, SendError};
+use crate::upstream::{AttemptObserver, Failure, SendError};
 
 /// The status that nginx logs when the client disconnects before the response.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
@@ -54,7 +56,7 @@ pub struct RequestRecord {
     authority: Option<Box<str>>,
     /// The configured host, while traffic is sampled.
     sampled_host: Option<Box<str>>,
-    /// The `X-Request-ID` sent upstream.
+    /// The `X-Request-ID` sent upstream, or with an error of the proxy.
     pub id: Option<HeaderValue>,
     /// The user of an OIDC login.
     pub subject: Option<Box<str>>,
@@ -83,6 +85,14 @@ pub struct RequestRecord {
     pub reason: Option<Reason>,
     /// The explanation in the access log.
     pub(crate) why: Option<String>,
+    /// Whether `why` is from a policy of another namespace or of the fleet, so that the traffic views leave it out.
+    pub is_cause_foreign: bool,
+    /// Whether the request goes to the error backend, because its Service has no endpoints.
+    pub uses_error_backend: bool,
+    /// The policy whose callback, login or logout path was requested, as `RoutePolicy/namespace/name`.
+    pub login_policy: Option<Box<str>>,
+    /// Set if the response has broken off because of the backend.
+    body_failure: Option<Reason>,
     status: Option<StatusCode>,
     bytes: u64,
     complete: bool,
@@ -154,6 +164,10 @@ impl RequestRecord {
             tunnel_received: 0,
             reason: None,
             why: None,
+            is_cause_foreign: false,
+            uses_error_backend: false,
+            login_policy: None,
+            body_failure: None,
             status: None,
             bytes: 0,
             complete: true,
@@ -187,6 +201,13 @@ impl RequestRecord {
     pub fn set_host(&mut self, host: &config::HostName) {
         if self.telemetry.traffic.is_on() {
             self.sampled_host = Some(host.domain.to_string().into());
+        }
+    }
+
+    /// Takes the client's request ID, for a request that is not forwarded and has no ID yet.
+    pub fn read_request_id(&mut self, headers: &HeaderMap) {
+        if self.id.is_none() {
+            self.id = headers.get(X_REQUEST_ID).filter(|id| is_harmless_id(id)).cloned();
         }
     }
 
@@ -224,8 +245,13 @@ impl RequestRecord {
 
     /// Records that the backend's response body has failed or timed out.
     pub fn set_body_error(&mut self, error: &BodyError) {
-        if self.is_grpc && !self.has_client_left() {
-            let is_timeout = matches!(error, BodyError::TimedOut);
+        if self.has_client_left() {
+            return;
+        }
+
+        let is_timeout = matches!(error, BodyError::TimedOut);
+        self.body_failure = Some(if is_timeout { Reason::UpstreamTimeout } else { Reason::UpstreamError });
+        if self.is_grpc {
             let status = if is_timeout { GrpcStatus::DEADLINE_EXCEEDED } else { GrpcStatus::INTERNAL };
             self.backend_grpc_status.get_or_insert(status);
         }
@@ -260,7 +286,8 @@ impl RequestRecord {
         upstream.saturating_sub(self.before_last_attempt)
     }
 
-    /// Explains a local response or an error, replacing any earlier one.
+    /// Explains a local response or an error, replacing any earlier one. Whatever `why` repeats of a header, query or
+    /// body must be quoted with `{:?}`, because the traffic views remove only quoted text.
     pub fn explain(&mut self, why: impl Into<String>) {
         self.why = Some(why.into());
     }
@@ -298,6 +325,7 @@ impl RequestRecord {
             host: self.authority.as_deref().map_or("", truncate),
             target: truncate(&target),
             status: sample.status,
+            grpc_status: sample.grpc,
             bytes: self.bytes,
             request_bytes: sample.received,
             duration_ms: milliseconds(sample.duration),
@@ -308,6 +336,7 @@ impl RequestRecord {
             service: self.series.as_deref().and_then(Series::backend),
             member: self.member.map(|m| m.to_string()),
             tries: self.tries,
+            earlier_attempts: self.earlier_attempts(),
             reason: self.reason.map(Reason::code),
             why: self.why.as_deref(),
             complete: self.complete,
@@ -349,23 +378,41 @@ impl Drop for RequestRecord {
             upstream: self.upstream.or_else(|| self.upstream_started.map(|started| started.elapsed())),
             received,
             sent: self.bytes,
+            grpc: self.grpc_status(),
+            reason: self.reason,
         };
         if let Some(series) = &self.series {
             metrics.routes.record(series, &sample);
         }
 
+        if self.may_concern_views(&sample) {
+            self.record_in_views(&sample);
+        }
+
         if let Some(host) = &self.sampled_host {
             let namespace = self.series.as_deref().map_or("", Series::namespace);
-            // A redirect to a login page is a denial too.
-            let is_login = self.reason == Some(Reason::External) && sample.status < 400;
-            let status = if is_login { StatusCode::UNAUTHORIZED.as_u16() } else { sample.status };
-            self.telemetry.traffic.record(host, namespace, self.client.address, status);
+            self.telemetry.traffic.record(host, namespace, self.client.address, status_for_rollouts(&sample));
         }
 
         if self.format != AccessLogFormat::Off || self.span.is_some() {
             self.write(&sample);
         }
     }
+}
+
+/// Returns the status for the traffic sample, in which every failure has one of 400 or more.
+fn status_for_rollouts(sample: &Sample) -> u16 {
+    if sample.status >= 400 {
+        return sample.status;
+    }
+    // A redirect to a login page is a denial too.
+    if sample.reason == Some(Reason::External) {
+        return StatusCode::UNAUTHORIZED.as_u16();
+    }
+    if sample.grpc.is_some_and(GrpcStatus::is_server_error) {
+        return StatusCode::INTERNAL_SERVER_ERROR.as_u16();
+    }
+    sample.status
 }
 
 fn text(value: Option<&HeaderValue>) -> Cow<'_, str> {
@@ -413,6 +460,12 @@ impl AttemptObserver for RequestRecord {
     fn on_fallback(&mut self, cluster_ip: SocketAddr) {
         self.member = Some(cluster_ip);
         self.telemetry.metrics.service_fallbacks.inc();
+    }
+
+    fn on_ejection(&self, failure: Failure) {
+        if let Some(series) = &self.series {
+            self.telemetry.metrics.routes.count_ejection(series, failure);
+        }
     }
 
     fn on_connect_error(&self) {

@@ -9,8 +9,8 @@ use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanLinks};
 use otlp::{Queue, Sampler, Settings};
 use prometheus_client::metrics::counter::Counter;
 
-use super::Metrics;
 use super::access_log::Line;
+use super::{GrpcStatus, Metrics};
 
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
@@ -111,6 +111,7 @@ impl Span {
             ("server.address", &host),
             ("client.address", &client),
             ("user_agent.original", line.agent),
+            ("rpc.response.status_code", line.grpc_status.map_or("", GrpcStatus::name)),
             ("scalws.request_id", line.id),
             ("scalws.fragment", line.fragment.as_deref().unwrap_or("")),
             ("scalws.member", line.member.as_deref().unwrap_or("")),
@@ -118,6 +119,8 @@ impl Span {
         ];
         let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
         let status = KeyValue::new("http.response.status_code", i64::from(line.status));
+        let is_error =
+            line.status >= 500 || !line.complete || line.grpc_status.is_some_and(GrpcStatus::is_server_error);
         let Context { trace, span, .. } = self.context;
         SpanData {
             span_context: SpanContext::new(trace.into(), span.into(), TraceFlags::SAMPLED, false, TraceState::NONE),
@@ -131,7 +134,7 @@ impl Span {
             dropped_attributes_count: 0,
             events: SpanEvents::default(),
             links: SpanLinks::default(),
-            status: if line.status >= 500 || !line.complete { Status::error("") } else { Status::Unset },
+            status: if is_error { Status::error("") } else { Status::Unset },
             instrumentation_scope: InstrumentationScope::builder("scalwsd").build(),
         }
     }

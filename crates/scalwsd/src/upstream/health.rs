@@ -19,7 +19,7 @@ const ERRORS_MAX: u8 = 3;
 
 /// Why an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub enum Failure {
     /// A timeout of the route expired.
     Timeout,
     /// The member closed the connection, reset the stream or violated the protocol.
@@ -29,7 +29,9 @@ pub(super) enum Failure {
 }
 
 impl Failure {
-    pub(super) fn as_str(self) -> &'static str {
+    pub(crate) const ALL: [Failure; 3] = [Failure::Timeout, Failure::Reset, Failure::ServerError];
+
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Failure::Timeout => "timeout",
             Failure::Reset => "reset",
@@ -106,6 +108,11 @@ impl<G> Health<G> {
 
     pub(super) fn is_ejected(&self) -> bool {
         self.ejection().is_some()
+    }
+
+    /// Returns the failure for which the member is ejected.
+    pub(super) fn ejected_for(&self) -> Option<Failure> {
+        self.streak.as_ref().filter(|streak| streak.ejection.is_some()).map(|streak| streak.first.failure)
     }
 
     /// Returns whether the member is ejected and no probe is due.

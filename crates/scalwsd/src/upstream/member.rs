@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 
 use super::address_family;
 use super::connections::Connections;
-use super::health::Health;
+use super::health::{Failure, Health};
 use crate::clock;
 use crate::protocol::socket;
 
@@ -152,6 +152,11 @@ impl Member {
     /// Returns whether the member is ejected because its HTTP requests fail.
     pub fn is_ejected(&self) -> bool {
         self.health().is_ejected()
+    }
+
+    /// Returns why the member is ejected, as in the metric of ejections.
+    pub(crate) fn ejection_reason(&self) -> Option<&'static str> {
+        self.health().ejected_for().map(Failure::as_str)
     }
 
     /// Returns whether the member is ejected and no probe is due.

@@ -46,6 +46,7 @@ pub use active_connection::ActiveConnection;
 pub use balancing::Strategy;
 pub use connections::DEFAULT_IDLE_MS;
 pub use fallback::Fallback;
+pub use health::Failure;
 pub use locality::Locality;
 use member::ConnectError;
 use member_sets::Targets;

@@ -9,11 +9,12 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use super::Pool;
 use super::health::{FIRST_EJECTION_MS, FailedAttempt, Failure, Health};
 use super::member::{ConnectError, EjectedCount, Member};
+use super::{AttemptObserver, Pool};
 use crate::clock;
 use crate::protocol::body::{Progress, Stage};
+use crate::telemetry::GRPC_STATUS;
 
 /// One in this many members may be ejected, rounded up.
 const EJECTED_SHARE: usize = 3;
@@ -30,7 +31,7 @@ pub struct OutlierMetrics {
 impl OutlierMetrics {
     pub(crate) fn register(registry: &mut Registry) -> Arc<OutlierMetrics> {
         let metrics = OutlierMetrics::default();
-        for failure in [Failure::Timeout, Failure::Reset, Failure::ServerError] {
+        for failure in Failure::ALL {
             metrics.ejections_for(failure);
         }
         let help = "Endpoints ejected, by the reason of the last failure: `timeout`, `reset` or `5xx`";
@@ -51,15 +52,8 @@ pub(super) struct PendingAttempt<'a> {
     progress: Option<&'a Progress>,
     responses: u32,
     began_ms: u64,
-    /// What to record when this is dropped.
-    outcome: Option<Outcome>,
-}
-
-/// How an attempt ended without a response.
-#[derive(Clone, Copy)]
-enum Outcome {
-    Cancelled,
-    Failed(Failure),
+    /// Whether no outcome has been recorded.
+    is_pending: bool,
 }
 
 impl<'a> PendingAttempt<'a> {
@@ -67,7 +61,7 @@ impl<'a> PendingAttempt<'a> {
         let responses = member.health().responses();
         let began_ms = clock::now_ms();
         let member = Arc::clone(member);
-        PendingAttempt { pool, member, progress, responses, began_ms, outcome: Some(Outcome::Cancelled) }
+        PendingAttempt { pool, member, progress, responses, began_ms, is_pending: true }
     }
 
     /// Continues on the member that accepted the connection, which may be the cluster IP instead of the selected one.
@@ -75,14 +69,18 @@ impl<'a> PendingAttempt<'a> {
         if Arc::ptr_eq(&self.member, member) {
             return self;
         }
-        self.outcome = None;
+        self.is_pending = false;
         PendingAttempt::begin(self.pool, member, self.progress)
     }
 
     /// Records a response head.
-    pub(super) fn responded<B>(mut self, response: &Response<B>, settings: BalancingSettings) {
-        const GRPC_STATUS: http::HeaderName = http::HeaderName::from_static("grpc-status");
-        self.outcome = None;
+    pub(super) fn responded<B>(
+        mut self,
+        response: &Response<B>,
+        settings: BalancingSettings,
+        observer: &impl AttemptObserver,
+    ) {
+        self.is_pending = false;
 
         // A gRPC call that fails immediately has status 200 and no trailers.
         let is_grpc_error = response.headers().get(GRPC_STATUS).is_some_and(|status| status != "0");
@@ -99,57 +97,65 @@ impl<'a> PendingAttempt<'a> {
         }
 
         if status.is_server_error() && settings.eject_after_errors > 0 {
-            self.pool.check_server_errors(&self.member, settings.eject_after_errors);
+            self.pool.check_server_errors(&self.member, settings.eject_after_errors, observer);
         }
     }
 
     /// Records a failure, or nothing if it says nothing about the member.
-    pub(super) fn failed(mut self, failure: Option<Failure>) {
-        self.outcome = failure.map(Outcome::Failed);
+    pub(super) fn failed(mut self, failure: Option<Failure>, observer: &impl AttemptObserver) {
+        self.is_pending = false;
+        let Some((failure, began_ms)) = failure.zip(self.waiting_since_ms()) else { return };
+
+        let attempt = FailedAttempt { failure, responses: self.responses, began_ms, ended_ms: clock::now_ms() };
+        self.pool.record_failure(&self.member, attempt, observer);
     }
 
     /// Records a failed TLS or HTTP/2 handshake. A failed TCP handshake has its own backoff.
-    pub(super) fn connect_failed(self, error: &ConnectError) {
+    pub(super) fn connect_failed(self, error: &ConnectError, observer: &impl AttemptObserver) {
         let failure = if matches!(error, ConnectError::TimedOut { .. }) { Failure::Timeout } else { Failure::Reset };
         let is_connected = !self.member.is_backing_off(clock::now_ms());
-        self.failed(if is_connected { Some(failure) } else { None });
+        self.failed(if is_connected { Some(failure) } else { None }, observer);
+    }
+
+    /// Returns since when the member owes a response, or `None` if the member may be waiting for the client.
+    fn waiting_since_ms(&self) -> Option<u64> {
+        match self.progress.map(Progress::stage) {
+            None => Some(self.began_ms),
+            Some((Stage::Sending | Stage::Done, since_ms)) => Some(self.began_ms.max(since_ms)),
+            Some((Stage::Receiving | Stage::TooLarge | Stage::Broken, _)) => None,
+        }
     }
 }
 
 impl Drop for PendingAttempt<'_> {
     fn drop(&mut self) {
-        let Some(outcome) = self.outcome else { return };
-        let began_ms = match self.progress.map(Progress::stage) {
-            None => self.began_ms,
-            Some((Stage::Sending | Stage::Done, since_ms)) => self.began_ms.max(since_ms),
-            // The member may be waiting for the client.
-            Some((Stage::Receiving | Stage::TooLarge | Stage::Broken, _)) => return,
-        };
-
-        let responses = self.responses;
-        let ended_ms = clock::now_ms();
-        match outcome {
-            Outcome::Cancelled => self.member.health().record_cancellation(responses, began_ms, ended_ms),
-            Outcome::Failed(failure) => {
-                self.pool.record_failure(&self.member, FailedAttempt { failure, responses, began_ms, ended_ms });
-            }
+        if self.is_pending
+            && let Some(began_ms) = self.waiting_since_ms()
+        {
+            self.member.health().record_cancellation(self.responses, began_ms, clock::now_ms());
         }
     }
 }
 
 impl Pool {
-    fn record_failure(&self, member: &Member, attempt: FailedAttempt) {
+    fn record_failure(&self, member: &Member, attempt: FailedAttempt, observer: &impl AttemptObserver) {
         let Some(since_ms) = member.health().record_failure(attempt) else { return };
-        self.eject(member, attempt, |peer| !peer.has_failed_since(since_ms));
+        self.eject(member, attempt, observer, |peer| !peer.has_failed_since(since_ms));
     }
 
-    fn check_server_errors(&self, member: &Member, limit: u8) {
+    fn check_server_errors(&self, member: &Member, limit: u8, observer: &impl AttemptObserver) {
         let Some(attempt) = member.health().check_server_errors(limit, clock::now_ms()) else { return };
-        self.eject(member, attempt, Health::is_responding_well);
+        self.eject(member, attempt, observer, Health::is_responding_well);
     }
 
     /// Ejects an outlier after its failed `attempt`, if [`may_eject`] allows it.
-    fn eject(&self, member: &Member, attempt: FailedAttempt, is_healthy: impl Fn(&Health<EjectedCount>) -> bool) {
+    fn eject(
+        &self,
+        member: &Member,
+        attempt: FailedAttempt,
+        observer: &impl AttemptObserver,
+        is_healthy: impl Fn(&Health<EjectedCount>) -> bool,
+    ) {
         let mut next_comparison_ms = self.targets.next_comparison_ms.lock();
         if attempt.ended_ms < *next_comparison_ms {
             return;
@@ -168,6 +174,7 @@ impl Pool {
 
         if is_ejected {
             self.outliers.ejections_for(attempt.failure).inc();
+            observer.on_ejection(attempt.failure);
             let namespace = &*self.account.namespace;
             let member = member.address;
             let reason = attempt.failure.as_str();

@@ -104,6 +104,8 @@ pub trait AttemptObserver {
     fn on_retry(&self) {}
     /// Called when the retry budget prevents a retry.
     fn on_retry_refused(&self) {}
+    /// Called when an attempt has caused the ejection of its member.
+    fn on_ejection(&self, _failure: Failure) {}
     /// Called when connecting to a member fails.
     fn on_connect_error(&self) {}
 }
@@ -345,7 +347,7 @@ impl Attempts<'_> {
                 match Box::pin(self.pool.connect(&mut load, key, connect_ms, upgrade, header, self.charge)).await {
                     Ok(sender) => (sender, false),
                     Err(error) => {
-                        pending.connect_failed(&error);
+                        pending.connect_failed(&error, observer);
                         return self.connect_failed(error, &load, observer);
                     }
                 }
@@ -380,12 +382,12 @@ impl Attempts<'_> {
 
         // The outcome counts for the member's health whether or not it is retried.
         match &sent {
-            Ok(Ok(response)) => pending.responded(response, self.balancing_settings),
-            Ok(Err(failure)) if failure.is_unreachable => pending.failed(Some(Failure::Timeout)),
+            Ok(Ok(response)) => pending.responded(response, self.balancing_settings, observer),
+            Ok(Err(failure)) if failure.is_unreachable => pending.failed(Some(Failure::Timeout), observer),
             // A healthy member may close an idle connection as it is reused.
-            Ok(Err(_)) if reused => pending.failed(None),
-            Ok(Err(_)) => pending.failed(Some(Failure::Reset)),
-            Err(_) => pending.failed(Some(Failure::Timeout)),
+            Ok(Err(_)) if reused => pending.failed(None, observer),
+            Ok(Err(_)) => pending.failed(Some(Failure::Reset), observer),
+            Err(_) => pending.failed(Some(Failure::Timeout), observer),
         }
 
         let (error, decision) = match sent {

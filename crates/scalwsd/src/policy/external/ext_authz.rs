@@ -229,6 +229,7 @@ async fn call(
     let (body, trailers) = body.read_to_end(RESPONSE_BYTES_MAX, input.charge).await.map_err(failed)?;
     let code = trailers.as_ref().unwrap_or(&response.headers).get("grpc-status");
     if response.status != StatusCode::OK || code.is_none_or(|code| code != "0") {
+        let code = code.map(|code| String::from_utf8_lossy(code.as_bytes()));
         return Err(failed(format_args!("the service returned {} with grpc-status {code:?}", response.status)));
     }
 

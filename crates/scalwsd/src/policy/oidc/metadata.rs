@@ -55,7 +55,7 @@ impl Format for MetadataFormat {
 
     fn parse(&self, bytes: &[u8]) -> Result<Metadata, String> {
         let metadata: Metadata = serde_json::from_slice(bytes)
-            .map_err(|error| format!("the metadata is invalid: {}", sanitize(&error.to_string(), 100)))?;
+            .map_err(|error| format!("the metadata is invalid: {:?}", sanitize(&error.to_string(), 100)))?;
         // OpenID Connect Discovery section 4.3.
         if metadata.issuer != self.issuer {
             let found = sanitize(&metadata.issuer, 200);

@@ -241,11 +241,38 @@ fn token_error(status: StatusCode, response: TokenResponse) -> Denial {
     }
 }
 
-/// Formats the fields of an error response (RFC 6749 sections 4.1.2.1 and 5.2).
+/// The error codes of RFC 6749 sections 4.1.2.1 and 5.2, and of OpenID Connect Core section 3.1.2.6.
+const STANDARD_ERRORS: [&str; 19] = [
+    "access_denied",
+    "account_selection_required",
+    "consent_required",
+    "interaction_required",
+    "invalid_client",
+    "invalid_grant",
+    "invalid_request",
+    "invalid_request_object",
+    "invalid_request_uri",
+    "invalid_scope",
+    "login_required",
+    "registration_not_supported",
+    "request_not_supported",
+    "request_uri_not_supported",
+    "server_error",
+    "temporarily_unavailable",
+    "unauthorized_client",
+    "unsupported_grant_type",
+    "unsupported_response_type",
+];
+
+/// Formats the fields of an error response. All but a standard code is quoted, which keeps it out of the traffic views.
 pub(super) fn describe_error(code: Option<String>, description: Option<String>) -> String {
-    let code = sanitize(&code.unwrap_or_else(|| "no error code".to_owned()), 64);
+    let code = match code {
+        Some(code) if STANDARD_ERRORS.contains(&code.as_str()) => code,
+        Some(code) => format!("{:?}", sanitize(&code, 64)),
+        None => "no error code".to_owned(),
+    };
     match description {
-        Some(description) => format!("{code} ({})", sanitize(&description, 400)),
+        Some(description) => format!("{code} ({:?})", sanitize(&description, 400)),
         None => code,
     }
 }

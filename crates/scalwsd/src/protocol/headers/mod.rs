@@ -175,12 +175,10 @@ pub fn prepare_request(headers: &mut HeaderMap, source: &RequestSource<'_>, keep
     headers.reserve(FORWARDING_HEADERS);
     source.set_headers(headers, forwarded);
 
-    // The client's request ID is kept only if it is safe to log and to pass on.
-    let is_harmless = |id: &[u8]| (1..=128).contains(&id.len()) && id.iter().all(u8::is_ascii_graphic);
     let id = match headers.entry(X_REQUEST_ID) {
         Entry::Vacant(entry) => entry.insert(new_request_id()).clone(),
         Entry::Occupied(mut entry) => {
-            let id = if is_harmless(entry.get().as_bytes()) { entry.get().clone() } else { new_request_id() };
+            let id = if is_harmless_id(entry.get()) { entry.get().clone() } else { new_request_id() };
             entry.insert(id.clone());
             id
         }
@@ -195,6 +193,11 @@ pub fn prepare_request(headers: &mut HeaderMap, source: &RequestSource<'_>, keep
 fn text(text: String) -> HeaderValue {
     // Callers pass only validated ASCII.
     HeaderValue::from_maybe_shared(Bytes::from(text)).unwrap_or(HeaderValue::from_static(""))
+}
+
+/// Returns whether a client's request ID is safe to log, to pass on and to send back.
+pub(crate) fn is_harmless_id(id: &HeaderValue) -> bool {
+    (1..=128).contains(&id.len()) && id.as_bytes().iter().all(u8::is_ascii_graphic)
 }
 
 /// Returns a random ID of 32 hexadecimal digits.

@@ -6,6 +6,7 @@ use http::HeaderName;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::{Line, truncate};
+use crate::telemetry::GrpcStatus;
 use crate::telemetry::route_metrics::namespace_of;
 
 /// Declares each field with its value, which is `None` where it does not apply.
@@ -44,6 +45,7 @@ fields! { line =>
     "host": Some(line.host),
     "target": Some(line.target),
     "status": Some(line.status),
+    "grpc_status": line.grpc_status.map(GrpcStatus::name),
     "bytes": Some(line.bytes),
     "request_bytes": Some(line.request_bytes),
     "duration_ms": Some(line.duration_ms),
@@ -55,6 +57,7 @@ fields! { line =>
     "service": line.service,
     "member": line.member.as_deref(),
     "tries": (line.tries > 1).then_some(line.tries),
+    "earlier_attempts": (!line.earlier_attempts.is_empty()).then_some(line.earlier_attempts),
     "reason": line.reason,
     "why": line.why,
     "complete": (!line.complete).then_some(false),

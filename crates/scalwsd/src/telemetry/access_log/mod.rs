@@ -16,7 +16,7 @@ use config::AccessLogFormat;
 use http::{HeaderName, HeaderValue};
 use serde::{Serialize, Serializer};
 
-use super::Metrics;
+use super::{FailedAttempt, GrpcStatus, Metrics};
 use crate::clock::rfc3339;
 use json_format::JsonLine;
 pub use json_format::{FIELDS, Fields};
@@ -74,6 +74,8 @@ pub struct Line<'a> {
     pub target: &'a str,
     /// The response status.
     pub status: u16,
+    /// The status of a gRPC call.
+    pub grpc_status: Option<GrpcStatus>,
     /// Response body bytes sent.
     pub bytes: u64,
     /// Request body bytes read.
@@ -82,7 +84,7 @@ pub struct Line<'a> {
     pub duration_ms: f64,
     /// Milliseconds from the first upstream attempt to the response head or a failure.
     pub upstream_ms: Option<f64>,
-    /// The `X-Request-ID` sent upstream.
+    /// The `X-Request-ID` sent upstream, or with an error of the proxy.
     pub id: &'a str,
     /// The fragment of the matched route.
     pub fragment: Option<String>,
@@ -92,6 +94,8 @@ pub struct Line<'a> {
     pub member: Option<String>,
     /// The number of attempts; omitted without retries.
     pub tries: u32,
+    /// The attempts of a request before the last one.
+    pub earlier_attempts: &'a [FailedAttempt],
     /// The reason code of a response that the proxy generated.
     pub reason: Option<&'static str>,
     /// The user of an OIDC login.

@@ -1,14 +1,17 @@
 //! Holds the values of one series in atomics, so that requests and scrapes never wait for each other.
 
-use std::sync::LazyLock;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
 use http::StatusCode;
+use router::Reason;
 use strum::EnumCount;
 
 use super::limit::Permit;
+use super::outcomes::Outcomes;
+use crate::telemetry::GrpcStatus;
 
 /// The upper bounds in microseconds and as `le` labels. They are the defaults of ingress-nginx, so SLOs carry over.
 const BUCKETS: [(u64, &str); 12] = [
@@ -66,6 +69,10 @@ pub struct Sample {
     pub received: u64,
     /// Response body bytes.
     pub sent: u64,
+    /// The status of a gRPC call.
+    pub grpc: Option<GrpcStatus>,
+    /// Set if the proxy has responded in place of the backend.
+    pub reason: Option<Reason>,
 }
 
 /// One of the two histograms of a series.
@@ -84,6 +91,7 @@ pub(super) struct Counters {
     sums_us: [AtomicU64; Histogram::COUNT],
     codes: [AtomicU64; CODES_MAX],
     buckets: [[AtomicU64; Histogram::COUNT]; BUCKETS.len()],
+    outcomes: OnceLock<Box<Outcomes>>,
     /// The encoded labels, without braces.
     pub(super) labels: String,
     /// `None` for the overflow series, which does not count toward the limit.
@@ -100,6 +108,7 @@ impl Counters {
             codes: [const { AtomicU64::new(0) }; CODES_MAX],
             buckets: Default::default(),
             sums_us: Default::default(),
+            outcomes: OnceLock::new(),
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             permit,
@@ -123,6 +132,22 @@ impl Counters {
             self.observe(Histogram::Upstream, upstream);
         }
         self.add_bytes(sample.received, sample.sent);
+
+        if let Some(status) = sample.grpc {
+            self.outcomes().add_grpc_call(sample.status, status);
+        }
+        if let Some(reason) = sample.reason {
+            self.outcomes().add_local_response(reason);
+        }
+    }
+
+    pub(super) fn outcomes(&self) -> &Outcomes {
+        self.outcomes.get_or_init(Outcomes::new)
+    }
+
+    /// Returns the outcomes without allocating them.
+    pub(super) fn used_outcomes(&self) -> Option<&Outcomes> {
+        self.outcomes.get().map(|outcomes| &**outcomes)
     }
 
     pub(super) fn add_status(&self, status: u16) {

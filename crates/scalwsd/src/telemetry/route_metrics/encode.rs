@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use super::counters::{Counters, Histogram};
 use super::index::Series;
+use super::outcomes::Outcomes;
 
 /// Bounds the memory of a scrape, and how long it occupies a thread that also serves requests.
 const SERIES_PER_CHUNK: usize = 16;
@@ -17,7 +18,7 @@ struct Family {
     write: fn(&mut String, &str, &Counters) -> fmt::Result,
 }
 
-static FAMILIES: [Family; 5] = [
+static FAMILIES: [Family; 8] = [
     Family {
         name: "scalwsd_route_requests",
         kind: "counter",
@@ -49,6 +50,32 @@ static FAMILIES: [Family; 5] = [
         help: "Bytes sent in response bodies and streams",
         write: |out, name, series| writeln!(out, "{name}_total{{{}}} {}", series.labels, series.sent.load(Relaxed)),
     },
+    Family {
+        name: "scalwsd_route_local_responses",
+        kind: "counter",
+        help: "Responses that the proxy generated for an Ingress or route, by reason code",
+        write: |out, name, series| {
+            let counts = series.used_outcomes().into_iter().flat_map(Outcomes::local_responses);
+            write_reasons(out, name, series, counts, "not_live")
+        },
+    },
+    Family {
+        name: "scalwsd_route_grpc_calls",
+        kind: "counter",
+        help: "Completed gRPC calls, by the class of the HTTP status, such as `2xx`, and the gRPC status, such as \
+               `INTERNAL`. Each also counts as a request",
+        write: write_grpc_calls,
+    },
+    Family {
+        name: "scalwsd_route_ejections",
+        kind: "counter",
+        help: "Endpoints of the backend that were ejected after a request of this Ingress or route, by the reason \
+               of the last failure: `timeout`, `reset` or `5xx`",
+        write: |out, name, series| {
+            let counts = series.used_outcomes().into_iter().flat_map(Outcomes::ejections);
+            write_reasons(out, name, series, counts, "timeout")
+        },
+    },
 ];
 
 /// Encodes every family, lazily. A series that is dropped in the meantime is skipped.
@@ -71,6 +98,37 @@ pub(super) fn chunks(overflow: Arc<Counters>, active: Arc<[Weak<Series>]>) -> im
 fn write_codes(out: &mut String, name: &str, series: &Counters) -> fmt::Result {
     let mut used = series.by_code().filter(|(code, count)| *count > 0 || (series.is_overflow() && *code == "200"));
     used.try_for_each(|(code, count)| writeln!(out, "{name}_total{{{},code=\"{code}\"}} {count}", series.labels))
+}
+
+/// Writes a line for each reason. The overflow series always has one for `initial`, so that the metric exists.
+fn write_reasons<'a>(
+    out: &mut String,
+    name: &str,
+    series: &Counters,
+    counts: impl Iterator<Item = (&'a str, u64)>,
+    initial: &'a str,
+) -> fmt::Result {
+    let mut counts: Vec<_> = counts.collect();
+    if series.is_overflow() && counts.iter().all(|(reason, _)| *reason != initial) {
+        counts.push((initial, 0));
+    }
+
+    for (reason, count) in counts {
+        writeln!(out, "{name}_total{{{},reason=\"{reason}\"}} {count}", series.labels)?;
+    }
+    Ok(())
+}
+
+fn write_grpc_calls(out: &mut String, name: &str, series: &Counters) -> fmt::Result {
+    let mut counts: Vec<_> = series.used_outcomes().into_iter().flat_map(Outcomes::grpc_calls).collect();
+    if series.is_overflow() && !counts.iter().any(|count| matches!(count, ("2xx", "OK", _))) {
+        counts.push(("2xx", "OK", 0));
+    }
+
+    for (class, status, count) in counts {
+        writeln!(out, "{name}_total{{{},code=\"{class}\",grpc_status=\"{status}\"}} {count}", series.labels)?;
+    }
+    Ok(())
 }
 
 fn write_histogram(out: &mut String, name: &str, series: &Counters, histogram: Histogram) -> fmt::Result {

@@ -23,6 +23,12 @@ impl Series {
         self.key.backend.as_deref()
     }
 
+    /// Returns the object as `Kind/namespace/name`.
+    pub fn object(&self) -> &str {
+        let fragment = self.key.fragment.as_str();
+        fragment.match_indices('/').nth(2).map_or(fragment, |(end, _)| fragment.split_at(end).0)
+    }
+
     /// Returns the namespace of the object.
     pub fn namespace(&self) -> &str {
         namespace_of(self.key.fragment.as_str()).unwrap_or_default()

@@ -8,11 +8,13 @@ mod counters;
 mod encode;
 mod index;
 mod limit;
+mod outcomes;
 
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use crate::upstream::Failure;
 use counters::Counters;
 pub use counters::Sample;
 pub(crate) use index::SeriesIndex;
@@ -58,6 +60,11 @@ impl RouteMetrics {
         self.counters(series).add_bytes(received, sent);
     }
 
+    /// Counts the ejection of an endpoint, which a request of `series` has caused.
+    pub(crate) fn count_ejection(&self, series: &Arc<Series>, failure: Failure) {
+        self.counters(series).outcomes().add_ejection(failure);
+    }
+
     fn counters<'a>(&'a self, series: &'a Arc<Series>) -> &'a Counters {
         series.counters.get().map(|counters| &**counters).unwrap_or_else(|| self.activate(series))
     }
@@ -92,7 +99,15 @@ mod tests {
 
     use super::*;
 
-    const OK: Sample = Sample { status: 200, duration: Duration::from_millis(5), upstream: None, received: 0, sent: 0 };
+    const OK: Sample = Sample {
+        status: 200,
+        duration: Duration::from_millis(5),
+        upstream: None,
+        received: 0,
+        sent: 0,
+        grpc: None,
+        reason: None,
+    };
 
     fn series(index: &mut SeriesIndex, name: &str) -> Arc<Series> {
         series_in(index, "t", name)
@@ -139,6 +154,24 @@ mod tests {
         ] {
             assert!(lines.iter().any(|line| line == expected), "{expected} is not in {lines:#?}");
         }
+    }
+
+    #[test]
+    fn outcomes_take_memory_and_lines_only_once_they_occur_and_share_the_limit() {
+        let metrics = RouteMetrics::new(1);
+        let mut index = SeriesIndex::default();
+        let first = series(&mut index, "a");
+        metrics.record(&first, &OK);
+        let plain = lines(&metrics, "a");
+        assert!(first.counters.get().unwrap().used_outcomes().is_none());
+        assert!(size_of::<Counters>() <= 896);
+
+        let internal = Sample { grpc: Some(crate::telemetry::GrpcStatus::INTERNAL), ..OK };
+        metrics.record(&first, &internal);
+        metrics.record(&series(&mut index, "b"), &internal);
+        let added = r#"grpc_calls_total,code="2xx",grpc_status="INTERNAL" 1"#.to_owned();
+        assert_eq!(lines(&metrics, "a")[plain.len()..], *std::slice::from_ref(&added));
+        assert!(lines(&metrics, "b").is_empty() && lines(&metrics, "_overflow").contains(&added));
     }
 
     #[test]

@@ -212,13 +212,16 @@ async fn the_log_has_the_subject_and_the_error_of_the_provider_whose_text_the_pa
     let callback = browser.start_login(&site, &provider, "/app").await;
     let error = "error=invalid_scope&error_description=%3Cscript%3EAADSTS%0A&unused=";
     let reply = browser.open(&site, &callback.replace("code=", error)).await;
-    assert!(reply.body.contains("invalid_scope (&lt;script&gt;AADSTS") && reply.body.contains(LOGOUT), "{reply:?}");
+    assert!(
+        reply.body.contains("invalid_scope (&quot;&lt;script&gt;AADSTS") && reply.body.contains(LOGOUT),
+        "{reply:?}"
+    );
 
     browser.open(&site, &callback).await;
     browser.call(&site).await;
     until(|| {
         let text = std::fs::read_to_string(log.path()).unwrap();
-        text.contains("invalid_scope (<script>AADSTS") && text.matches(r#""subject":"ali""#).count() == 2
+        text.contains(r#"invalid_scope (\"<script>AADSTS"#) && text.matches(r#""subject":"ali""#).count() == 2
     })
     .await;
 }
