@@ -52,7 +52,7 @@ impl Publisher {
         let mut counter = |name, help| registry.add(name, &[], help, Counter::default());
         let changes = counter("changes", "Object changes applied");
         let coalesced = counter("changes_coalesced", "Changes batched with an earlier one");
-        let report = Arc::new(SharedReport::new(report));
+        let report = Arc::new(SharedReport::new(report, timeline.started()));
         let publisher = Publisher { fleets, report, timeline, expected: Arc::default(), changes, coalesced };
         report::queries::metrics::register(registry, publisher.status());
         publisher
@@ -193,12 +193,12 @@ impl Publisher {
             let before = report.proxies().fleets().get(&name);
             let has_moved =
                 before.is_some_and(|fleet| fleet.version != *version || fleet.member_version != *member_version);
-            let age_us = if has_moved { timer.map(BatchTimer::age_us) } else { None };
+            let seen_us = if has_moved { timer.map(BatchTimer::seen_us) } else { None };
 
             let objects = report.objects().objects_of(&name, &ids);
             record(report, &name, publication, objects);
-            if let Some(age_us) = age_us {
-                report.time_change(&name, self.report.now_us().saturating_sub(age_us));
+            if let Some(seen_us) = seen_us {
+                report.time_change(&name, seen_us);
             }
         }
     }

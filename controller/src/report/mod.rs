@@ -138,8 +138,12 @@ impl Report {
         self.role.as_ref().is_none_or(|role| *role == Role::Leading)
     }
 
-    /// Sets this replica's role. Time spent as a follower does not count as agent lag.
+    /// Sets this replica's role. An agent owes a new leader an ACK only from now on.
     pub fn set_role(&mut self, role: Role, now_us: u64) {
+        let follows = |role: &Role| matches!(role, Role::NotLeader { .. });
+        if follows(&role) || self.role.as_ref().is_some_and(follows) {
+            self.forget_progress();
+        }
         if !self.leads() {
             self.leading_since_us = now_us;
             for agent in self.proxies.edit().fleets.values_mut().flat_map(|fleet| fleet.agents.values_mut()) {

@@ -25,8 +25,9 @@ pub struct SharedReport {
 }
 
 impl SharedReport {
-    pub(crate) fn new(report: Report) -> SharedReport {
-        SharedReport { report: FairMutex::new(report), revision: watch::Sender::new(0), started: Instant::now() }
+    /// Creates the report, whose clock counts from `started`.
+    pub(crate) fn new(report: Report, started: Instant) -> SharedReport {
+        SharedReport { report: FairMutex::new(report), revision: watch::Sender::new(0), started }
     }
 
     /// Calls `read` with the report locked.
@@ -49,7 +50,7 @@ impl SharedReport {
         self.revision.subscribe()
     }
 
-    /// Returns the microseconds since the report was created.
+    /// Returns the microseconds since the controller started.
     pub fn now_us(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }

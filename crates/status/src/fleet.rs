@@ -80,7 +80,7 @@ pub struct AgentStatus {
     pub connected: bool,
     /// The version of its `scalwsd`.
     pub scalwsd: String,
-    /// The time from publication to ACK for the last generation, in microseconds.
+    /// The time to the last configuration ACK from the oldest change that it covers, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag_us: Option<u64>,
     /// The age of the oldest publication that it has not acknowledged, in microseconds.

@@ -127,8 +127,8 @@ pub struct Overview {
     pub unavailable: usize,
     /// The first 100 of those, as `namespace/name:port`.
     pub unavailable_backends: Vec<String>,
-    /// The longest [`AgentStatus::lag_us`] in each of the last 60 intervals of 10 s, oldest first; `None` without an
-    /// ACK.
+    /// The longest push lag of the shared fleets in each of the last 60 intervals of 10 s, in microseconds, oldest
+    /// first; `None` without an ACK.
     pub push_lag_us: Vec<Option<u64>>,
 }
 

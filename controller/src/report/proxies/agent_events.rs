@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use proxy_api::admin::NotLive;
+use push::server_session::measure::Position;
 use push::{Version, limits};
 use translate::FleetName;
 
@@ -11,6 +12,7 @@ use super::agents::{Agent, AgentEvent, AppliedCounts, ExpectedPods};
 use super::root_history::ServedEarlier;
 use super::version_times::VersionTimes;
 use crate::report::Report;
+use crate::telemetry::timeline::Lane;
 
 /// Disconnected agents kept per fleet after pruning. Replacement pods have new names, so most never return.
 const KEPT_DISCONNECTED: usize = 1_000;
@@ -52,7 +54,11 @@ impl Report {
         fleet.has_expected_pods = true;
         fleet.agents.retain(|name, agent| {
             agent.pod = pods.remove(name);
-            agent.has_stream || agent.pod.is_some()
+            let stays = agent.has_stream || agent.pod.is_some();
+            if !stays {
+                fleet.lag.removed(agent, now_us);
+            }
+            stays
         });
         let new = |(name, pod)| (name, Agent { pod: Some(pod), connected_us: now_us, ..Agent::default() });
         fleet.agents.extend(pods.into_iter().map(new));
@@ -67,8 +73,13 @@ impl Report {
             None => matches!(event, AgentEvent::Hello { .. } | AgentEvent::Welcomed { .. }),
         };
 
-        let ProxyReport { fleets, lag_history, last_lost, .. } = self.proxies.edit_if(is_news);
-        let Some(super::FleetReport { agents, applied_counts, generations, roots, has_expected_pods, .. }) =
+        let pending_since_us = match (&event, fleet.agents.get(agent_name)) {
+            (AgentEvent::Applied { .. }, Some(agent)) => fleet.pending_since_us(agent, Lane::Configuration),
+            _ => None,
+        };
+
+        let ProxyReport { fleets, last_lost, .. } = self.proxies.edit_if(is_news);
+        let Some(super::FleetReport { agents, applied_counts, lag, roots, has_expected_pods, .. }) =
             fleets.get_mut(name)
         else {
             return;
@@ -84,19 +95,26 @@ impl Report {
         match event {
             AgentEvent::Hello { session, uid, scalwsd_version } => {
                 // Reset the applied state: the agent may have a new volume.
-                let Agent { pod, last_health, .. } = std::mem::take(agent);
+                let Agent { pod, last_health, progress, .. } = std::mem::take(agent);
                 *agent = Agent {
                     session,
                     uid,
                     scalwsd_version,
                     pod,
                     last_health,
+                    progress,
                     last_seen_us: now_us,
                     connected_us: now_us,
                     has_stream: true,
                     ..Agent::default()
                 };
                 recount(applied_counts, previous, agent);
+            }
+            AgentEvent::Roots(roots) => {
+                agent.hello_roots = roots;
+                if roots.is_none() {
+                    agent.progress = Default::default();
+                }
             }
             AgentEvent::Served(served) => agent.served_earlier = ServedEarlier::new(served, now_us),
             AgentEvent::NoRateLimitStore => {
@@ -120,6 +138,7 @@ impl Report {
                 agent.session = session;
                 agent.connected = true;
                 agent.has_stream = true;
+                lag.welcomed(agent);
                 *last_lost = None;
                 recount(applied_counts, previous, agent);
             }
@@ -140,6 +159,7 @@ impl Report {
                     if !*has_expected_pods {
                         prune_disconnected(agents, applied_counts);
                     } else if agent.pod.is_none() {
+                        lag.removed(agent, now_us);
                         agents.remove(agent_name);
                     }
                     if was_connected && fleets.values().all(|fleet| fleet.applied_counts.is_empty()) {
@@ -149,21 +169,17 @@ impl Report {
             }
             AgentEvent::Applied { version, root, not_live } => {
                 if agent.applied.is_none_or(|old| old < version) {
-                    // Time before the agent connected does not count as lag.
-                    let lag = generations
-                        .reached(version.generation)
-                        .map(|at| now_us.saturating_sub(at.max(agent.connected_us)));
-                    agent.lag_us = lag.or(agent.lag_us);
-                    if let Some(lag_us) = lag {
-                        lag_history.record(now_us, lag_us);
-                    }
-                    agent.generation_pending_since_us = None;
+                    agent.lag_us = pending_since_us.map(|since| now_us.saturating_sub(since)).or(agent.lag_us);
                     if agent.applied.is_some_and(|old| old.epoch != version.epoch) {
                         agent.history = VersionTimes::default();
                     }
                     agent.history.insert(version.generation, now_us);
                 }
 
+                // Before Welcome, the version is one of the previous leader.
+                if agent.connected {
+                    agent.progress[Lane::Configuration as usize].acknowledged(Position::Configuration(version));
+                }
                 agent.applied = Some(version);
                 recount(applied_counts, previous, agent);
                 agent.root = Some(root);
@@ -190,7 +206,7 @@ impl Report {
             AgentEvent::Rejected(rejection) => agent.record_rejection(name, agent_name, rejection),
             AgentEvent::Members { member_version } => {
                 agent.member_version = member_version;
-                agent.members_pending_since_us = None;
+                agent.progress[Lane::Members as usize].acknowledged(Position::Members(member_version));
             }
             AgentEvent::MembersStillRejected(sets) => {
                 agent.refused_sets.retain(|set, _| sets.binary_search_by(|still| (**still).cmp(set)).is_ok());
@@ -207,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_before_an_agent_connects_is_not_lag() {
+    fn the_initial_sync_of_an_agent_is_timed_from_its_hello() {
         let fleet = FleetName::new("scalws", "default");
         let mut report = Report::default();
         report.add_fleet(&fleet, Version::new(1, 0));

@@ -8,8 +8,10 @@ use proxy_api::admin::{NotLive, codes};
 use push::{Prefix, Version};
 use status::{AgentState, NotLiveReason, display_name};
 
+use super::lag::Progress;
 use super::root_history::ServedEarlier;
 use super::version_times::VersionTimes;
+use crate::telemetry::timeline::Lane;
 
 /// The UID of an agent, the version that it served, and a sample of its traffic.
 pub type AgentSample = (String, Version, proxy_api::traffic::TrafficSample);
@@ -80,7 +82,7 @@ pub struct Agent {
     pub last_seen_us: u64,
     /// When the Hello arrived.
     pub connected_us: u64,
-    /// The time to the last ACK, from the publication or the Hello, whichever was later.
+    /// The time to the last configuration ACK, from the oldest change that it covers, or from Hello in an initial sync.
     pub lag_us: Option<u64>,
     /// When the first and the most recent generations of this stream and epoch were applied.
     pub(crate) history: VersionTimes<16>,
@@ -88,10 +90,10 @@ pub struct Agent {
     pub(crate) served_earlier: ServedEarlier,
     /// When `not_live` last changed or the proxy was last down.
     pub(crate) recovered_us: u64,
-    /// Since when a configuration ACK has been outstanding, as of the last health check.
-    pub(crate) generation_pending_since_us: Option<u64>,
-    /// Since when a member ACK has been outstanding, as of the last health check.
-    pub(crate) members_pending_since_us: Option<u64>,
+    /// The root of each lane in Hello, unless the proxy had no configuration.
+    pub(crate) hello_roots: Option<[Digest; Lane::ALL.len()]>,
+    /// How far the proxy has come in each lane. It outlasts the stream.
+    pub(crate) progress: [Progress; Lane::ALL.len()],
     /// The state and the rounded lag in seconds at the last health check.
     pub(crate) last_health: (AgentState, u64),
 }
@@ -144,6 +146,8 @@ pub enum AgentEvent {
         /// The `scalwsd` release.
         scalwsd_version: String,
     },
+    /// The configuration root and the member root in Hello, unless the proxy has no configuration.
+    Roots(Option<[Digest; Lane::ALL.len()]>),
     /// The roots that Hello lists as served, newest first, with their ages in milliseconds.
     Served(Vec<(Prefix, u64)>),
     /// Hello says that `scalwsd` runs without a store for fleet-wide rate limits.

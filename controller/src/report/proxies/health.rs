@@ -1,11 +1,11 @@
 //! Computes the agent state shown by the status API, the metrics and the status page.
 
-use push::grpc::server::Lane;
 use status::{AgentState, NotLiveReason};
 use translate::FleetName;
 
 use super::agents::resource_failed;
 use crate::report::{Agent, FleetReport, Rejection, Report};
+use crate::telemetry::timeline::Lane;
 
 /// How long an agent may take to acknowledge a publication or a heartbeat and still be current.
 pub(super) const GRACE_US: u64 = 1_000_000;
@@ -54,24 +54,23 @@ impl FleetReport {
         agent.applied.filter(|version| version.epoch == self.version.epoch).map_or(0, |version| version.generation)
     }
 
-    /// Returns the time of the agent's oldest unacknowledged publication in a lane, or of its Hello if later.
-    fn pending_since_us(&self, agent: &Agent, lane: Lane) -> Option<u64> {
-        let since = match lane {
-            Lane::Configuration => {
-                agent.generation_pending_since_us.or_else(|| self.generations.reached(self.applied_by(agent) + 1))
-            }
-            Lane::Members => {
-                agent.members_pending_since_us.or_else(|| self.member_versions.reached(agent.member_version + 1))
-            }
-            Lane::Session => None,
+    /// Returns since when an agent has owed an ACK in a lane. A publication that does not count as its proxy's lag, such
+    /// as the initial sync or a new epoch, is owed from Hello at the earliest.
+    pub(super) fn pending_since_us(&self, agent: &Agent, lane: Lane) -> Option<u64> {
+        if let Some(oldest) = self.lag.oldest_missing(agent, lane) {
+            return Some(oldest.seen_us);
+        }
+
+        let published_us = match lane {
+            Lane::Configuration => self.generations.reached(self.applied_by(agent) + 1),
+            Lane::Members => self.member_versions.reached(agent.member_version + 1),
         };
-        since.map(|since| since.max(agent.connected_us))
+        published_us.map(|published_us| published_us.max(agent.connected_us))
     }
 
     /// Returns the age of the agent's oldest unacknowledged publication.
     pub(in crate::report) fn behind_us(&self, agent: &Agent, now_us: u64) -> Option<u64> {
-        let pending =
-            [Lane::Configuration, Lane::Members].into_iter().filter_map(|lane| self.pending_since_us(agent, lane));
+        let pending = Lane::ALL.into_iter().filter_map(|lane| self.pending_since_us(agent, lane));
         pending.min().map(|since| now_us.saturating_sub(since))
     }
 
@@ -146,12 +145,18 @@ impl Report {
         }
         self.check_history(now_us);
         let mut is_news = false;
-        for (fleet_name, fleet) in &mut self.proxies.edit_silently().fleets {
+        let super::ProxyReport { fleets, lag_history, .. } = self.proxies.edit_silently();
+        for (fleet_name, fleet) in fleets {
+            // A tenant controls the agents of a Gateway's fleet, and must not distort a figure of all fleets.
+            if let Some(lag_us) = fleet.lag.take_longest_us()
+                && fleet_name.gateway().is_none()
+            {
+                lag_history.record(now_us, lag_us);
+            }
+
             let mut agents = std::mem::take(&mut fleet.agents);
             agents.retain(|name, agent| {
-                // The fleet's history is bounded, so a lagging agent keeps its own timestamp.
-                agent.generation_pending_since_us = fleet.pending_since_us(agent, Lane::Configuration);
-                agent.members_pending_since_us = fleet.pending_since_us(agent, Lane::Members);
+                fleet.lag.check(agent);
                 let state = fleet.state_of(agent, now_us);
                 let is_stuck = state != AgentState::Current;
                 let is_expected = fleet.is_trying && state == AgentState::Lagging;
@@ -179,9 +184,10 @@ impl Report {
             });
             fleet.agents = agents;
             // A trial delays changes on purpose, and a fleet without proxies has its own alert.
-            let counted = fleet.agents.values().filter(|agent| agent.is_ready() && !fleet.is_trying);
+            let counted =
+                fleet.agents.values().filter(|agent| agent.is_ready() && !agent.is_starting() && !fleet.is_trying);
             let applied = counted.map(|agent| (agent.applied.unwrap_or_default(), agent.member_version));
-            fleet.timeliness.check(applied, now_us);
+            fleet.lag.timeliness.check(applied, now_us);
         }
         let changed = self.proxies.fleets.iter().filter(|(name, fleet)| fleet.was_down != self.is_down(name, now_us));
         for name in changed.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
@@ -191,15 +197,6 @@ impl Report {
             self.status_targets.edit().mark_gateways_dirty(&name);
         }
         self.proxies.edit_if(is_news);
-    }
-
-    /// Starts to time the latest publication of a fleet, whose change the controller saw at `seen_us`.
-    pub(crate) fn time_change(&mut self, name: &FleetName, seen_us: u64) {
-        if self.leads()
-            && let Some(fleet) = self.proxies.edit_silently().fleets.get_mut(name)
-        {
-            fleet.timeliness.start(fleet.version, fleet.member_version, seen_us);
-        }
     }
 }
 
@@ -229,8 +226,8 @@ mod tests {
 
     fn publish(report: &mut Report, generation: u64, now_us: u64) {
         let version = Version::new(1, generation);
-        let published =
-            Published { version, root: ROOT, member_version: 0, member_root: ROOT, missing_secrets: Vec::new() };
+        let root = Digest::of(&generation.to_le_bytes());
+        let published = Published { version, root, member_version: 0, member_root: ROOT, missing_secrets: Vec::new() };
         report.published(&fleet(), &published, now_us, BTreeSet::new());
     }
 

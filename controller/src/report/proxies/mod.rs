@@ -1,11 +1,13 @@
 //! Holds what is known about proxies: what was published to each fleet, and how far its agents have come.
 //!
-//! `agent_events` applies the messages of agents, `health` rates each agent, and `timeliness` counts the changes that
-//! were not live within a second.
+//! `agent_events` applies the messages of agents, `health` rates each agent, `lag` finds the oldest change that a
+//! proxy lacks in the `change_log`, and `timeliness` counts the changes that were not live within a second.
 
 mod agent_events;
 pub(super) mod agents;
+mod change_log;
 pub(super) mod health;
+mod lag;
 mod lag_history;
 mod root_history;
 mod timeliness;
@@ -77,7 +79,7 @@ pub struct FleetReport {
     pub(super) settings_version: push::Version,
     /// Whether no proxy served traffic at the last health check.
     pub(super) was_down: bool,
-    pub(super) timeliness: timeliness::Timeliness,
+    pub(super) lag: lag::FleetLag,
 }
 
 impl FleetReport {
@@ -154,6 +156,7 @@ impl Report {
         fleet.member_versions.insert(published.member_version, now_us);
         // Generation 0 only announces an epoch before the initial sync.
         if published.version.generation > 0 {
+            fleet.lag.changes.published(published, now_us);
             fleet.roots.published(&published.root);
             for object in objects.iter() {
                 fleet.roots.object_changed(object);

@@ -4,29 +4,26 @@ use std::collections::VecDeque;
 
 use push::Version;
 
+use super::change_log::Change;
+
 /// The objective, from the moment at which the controller sees a change.
 const OBJECTIVE_US: u64 = 1_000_000;
 
-/// A publication of configuration or endpoints.
-#[derive(Clone, Copy, Debug)]
-struct Change {
-    version: Version,
-    member_version: u64,
-    due_us: u64,
-}
-
 #[derive(Clone, Debug, Default)]
 pub(in crate::report) struct Timeliness {
-    /// At most those of one second.
+    /// At most those of one second, or of a failover.
     pending: VecDeque<Change>,
     pub(in crate::report) on_time: u64,
     pub(in crate::report) late: u64,
 }
 
 impl Timeliness {
-    /// Starts to time a publication, whose change the controller saw at `seen_us`.
-    pub(super) fn start(&mut self, version: Version, member_version: u64, seen_us: u64) {
-        self.pending.push_back(Change { version, member_version, due_us: seen_us + OBJECTIVE_US });
+    /// Starts to time a change, unless it has been counted.
+    pub(super) fn start(&mut self, change: &mut Change) {
+        if !change.is_counted {
+            change.is_counted = true;
+            self.pending.push_back(*change);
+        }
     }
 
     /// Counts the changes that are live or overdue, given the version and member version of each ready proxy. Without
@@ -40,7 +37,7 @@ impl Timeliness {
             return self.pending.clear();
         };
         self.pending.retain(|change| {
-            if now_us > change.due_us {
+            if now_us > change.seen_us + OBJECTIVE_US {
                 self.late += 1;
             } else if change.version <= version && change.member_version <= member_version {
                 self.on_time += 1;
@@ -54,13 +51,23 @@ impl Timeliness {
 
 #[cfg(test)]
 mod tests {
+    use proxy_api::Digest;
+    use push::fleet::Published;
+
     use super::*;
+    use crate::report::proxies::change_log::ChangeLog;
 
     /// Returns the counts for a change at time 0 that each proxy applies at its time.
     fn counts(applied_us: &[u64]) -> (u64, u64) {
         let version = Version { epoch: 1, generation: 2 };
         let mut timeliness = Timeliness::default();
-        timeliness.start(version, 0, 0);
+        let root = Digest([0; 32]);
+        let mut log = ChangeLog::default();
+        log.published(
+            &Published { version, root, member_version: 0, member_root: root, missing_secrets: Vec::new() },
+            0,
+        );
+        timeliness.start(log.latest_mut().unwrap());
         for now_us in [250_000, 750_000, 1_250_000, 2_000_000] {
             let applied = applied_us.iter().map(|&at| if at <= now_us { version } else { Version::default() });
             timeliness.check(applied.map(|version| (version, 0)), now_us);

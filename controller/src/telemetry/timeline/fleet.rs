@@ -9,7 +9,7 @@ use push::agent_session::Timings;
 use push::server_session::Event;
 use push::server_session::measure::{Measurement, Position, Push};
 
-use super::lane::LaneTimeline;
+use super::lane::{LaneTimeline, Missing};
 use super::metrics::FleetSeries;
 use super::{Clock, Lane, Origin, spans};
 
@@ -19,13 +19,22 @@ pub(crate) struct FleetTimeline {
     pub(super) name: String,
     lanes: [Mutex<LaneTimeline>; Lane::ALL.len()],
     member_version: AtomicU64,
+    /// The longest lag that the status page has not taken yet, or 0.
+    longest_us: AtomicU64,
     series: FleetSeries,
     clock: Clock,
 }
 
 impl FleetTimeline {
     pub(super) fn new(name: String, series: FleetSeries, clock: Clock) -> FleetTimeline {
-        FleetTimeline { name, lanes: Default::default(), member_version: AtomicU64::new(0), series, clock }
+        FleetTimeline {
+            name,
+            lanes: Default::default(),
+            member_version: AtomicU64::new(0),
+            longest_us: AtomicU64::new(0),
+            series,
+            clock,
+        }
     }
 
     /// Returns the member version of the latest timed publication, without taking a lock.
@@ -45,6 +54,22 @@ impl FleetTimeline {
             self.member_version.store(version, Ordering::Relaxed);
         }
         self.series.lane(lane).stages(origin.stages(now));
+    }
+
+    /// Records that the proxy of a welcomed session was serving before, and the oldest change that it lacks.
+    pub(crate) fn already_serves(&self, session: u64, lane: Lane, oldest: Option<Missing>) {
+        self.lane(lane).already_serves(session, oldest, self.clock.now_us());
+    }
+
+    /// Records one sample of the lag.
+    pub(crate) fn record_lag(&self, lane: Lane, lag_us: u64) {
+        self.series.lane(lane).lag(lag_us);
+        self.longest_us.fetch_max(lag_us, Ordering::Relaxed);
+    }
+
+    /// Returns the longest sample of either lane since the previous call.
+    pub(crate) fn take_longest_us(&self) -> Option<u64> {
+        Some(self.longest_us.swap(0, Ordering::Relaxed)).filter(|lag_us| *lag_us > 0)
     }
 
     /// Records the start of a push and returns its `traceparent` if it is traced.
@@ -69,7 +94,7 @@ impl FleetTimeline {
         let acknowledged = |position, steps| {
             let lane = Lane::of(position);
             let Some(acked) = self.lane(lane).acknowledged(session, position, steps, now) else { return };
-            self.series.lane(lane).lag(acked.lag_us);
+            self.record_lag(lane, acked.lag_us);
             self.series.lane(lane).stages(acked.stages);
         };
         let refused = |lane, position, code: &str| {
@@ -79,7 +104,7 @@ impl FleetTimeline {
         match event {
             Event::Welcomed => {
                 let agent = Arc::from(agent);
-                let [new, _] = Lane::ALL.map(|lane| self.lane(lane).connected(session, &agent, now));
+                let [new, _] = Lane::ALL.map(|lane| self.lane(lane).connected(session, &agent));
                 self.series.connects.inc_by(new.into());
             }
             Event::Applied { version, timings, .. } => acknowledged(Position::Configuration(*version), *timings),

@@ -21,6 +21,13 @@ struct Publication {
     queued_us: u64,
 }
 
+/// A change that a proxy lacks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Missing {
+    pub(crate) position: Position,
+    pub(crate) seen_us: u64,
+}
+
 /// An unacknowledged push.
 #[derive(Clone, Copy, Debug)]
 struct PendingPush {
@@ -32,11 +39,12 @@ struct PendingPush {
     sent_us: u64,
 }
 
-/// A session's progress. Publications from before it connected count as acknowledged.
+/// A session's progress. Earlier publications count only through [`LaneTimeline::already_serves`].
 #[derive(Debug)]
 struct Progress {
     agent: Arc<str>,
-    connected_us: u64,
+    /// `None` during the initial sync, which is not lag.
+    serves_since_us: Option<u64>,
     sent: Option<Position>,
     responded: Option<Position>,
     pending: VecDeque<PendingPush>,
@@ -88,7 +96,7 @@ impl LaneTimeline {
     }
 
     /// Starts tracking a session. Returns false for a session that resumes after being parked.
-    pub(super) fn connected(&mut self, session: u64, agent: &Arc<str>, now_us: u64) -> bool {
+    pub(super) fn connected(&mut self, session: u64, agent: &Arc<str>) -> bool {
         if self.sessions.contains_key(&session) {
             return false;
         }
@@ -97,9 +105,22 @@ impl LaneTimeline {
         let pending = VecDeque::new();
         self.sessions.insert(
             session,
-            Progress { agent, connected_us: now_us, sent: newest, responded: newest, pending, took_us: 0 },
+            Progress { agent, serves_since_us: None, sent: newest, responded: newest, pending, took_us: 0 },
         );
         true
+    }
+
+    /// Records that a session's proxy was serving before it connected, and the oldest change that it lacks.
+    pub(super) fn already_serves(&mut self, session: u64, oldest: Option<Missing>, now_us: u64) {
+        let Some(progress) = self.sessions.get_mut(&session) else { return };
+        progress.serves_since_us.get_or_insert(0);
+
+        // A session that resumes after being parked may have the change among its pushes.
+        if let Some(Missing { position, seen_us }) = oldest
+            && progress.pending.is_empty()
+        {
+            progress.pending.push_back(PendingPush { newest: position, seen_us, queued_us: seen_us, sent_us: now_us });
+        }
     }
 
     /// Records the start of a push and returns the newest trace ID among its changes.
@@ -137,7 +158,7 @@ impl LaneTimeline {
         }
     }
 
-    /// Records an ACK up to `position`. Returns `None` if it covers no pending push.
+    /// Records an ACK up to `position`. Returns `None` if it covers no pending push, or ends the initial sync.
     pub(super) fn acknowledged(
         &mut self,
         session: u64,
@@ -150,9 +171,14 @@ impl LaneTimeline {
         progress.sent = progress.sent.max(Some(position));
         let covered = progress.pending.partition_point(|push| push.newest <= position);
         let mut acked = progress.pending.drain(..covered);
+        let Some(serves_since_us) = progress.serves_since_us else {
+            progress.serves_since_us = Some(now_us);
+            return None;
+        };
+
         let oldest = acked.next()?;
         let trip = RoundTrip::new(acked.next_back().unwrap_or(oldest).sent_us, now_us, 0, steps);
-        let lag_us = now_us.saturating_sub(oldest.seen_us.max(progress.connected_us));
+        let lag_us = now_us.saturating_sub(oldest.seen_us.max(serves_since_us));
         Some(AckTimes { lag_us, stages: trip.stages(Lane::of(position), oldest.queued_us) })
     }
 

@@ -12,6 +12,9 @@ use crate::telemetry::metrics::{Registry, Series, seconds};
 const TIMES: [f64; 16] =
     [0.0005, 0.001, 0.002, 0.003, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
 
+/// The further bounds of the lag, which includes outages.
+const OUTAGES: [f64; 5] = [60.0, 120.0, 300.0, 900.0, 3_600.0];
+
 /// The known NACK codes. Any other code counts as `other`, so that agents cannot create series.
 const CODES: [&str; 14] = [
     "base_lost",
@@ -60,8 +63,8 @@ impl PushMetrics {
                 "push_lag_seconds",
                 ["fleet", "lane"],
                 "Time from observing a change to an agent's ACK. One sample per ACK, measured \
-                 from the oldest change that it covers",
-                times,
+                 from the oldest change that it covers, also across a reconnect or a failover",
+                || Histogram::new(TIMES.into_iter().chain(OUTAGES)),
             ),
             stages: registry.series(
                 "push_stage_seconds",

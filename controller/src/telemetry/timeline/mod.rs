@@ -22,6 +22,7 @@ use push::server_session::measure::Position;
 use translate::{Change, FleetName};
 
 pub(crate) use fleet::FleetTimeline;
+pub(crate) use lane::Missing;
 use metrics::PushMetrics;
 use spans::Trace;
 pub use stages::{Lane, Origin, Stage};
@@ -89,6 +90,11 @@ impl Timeline {
             dropped: traces.of(["dropped"]),
             traces,
         }
+    }
+
+    /// Returns the moment from which all times count.
+    pub(crate) fn started(&self) -> Instant {
+        self.clock.0
     }
 
     /// Creates a fleet's timeline and series. Must precede the first event from its agents.
@@ -167,9 +173,9 @@ pub struct BatchTimer<'a> {
 }
 
 impl BatchTimer<'_> {
-    /// Returns the microseconds since the batch was seen.
-    pub(crate) fn age_us(&self) -> u64 {
-        self.timeline.clock.now_us().saturating_sub(self.origin.seen_us)
+    /// Returns when the batch was seen.
+    pub(crate) fn seen_us(&self) -> u64 {
+        self.origin.seen_us
     }
 
     /// Records that a lane advanced to `position`. The fleet must still be locked, so that no push overtakes this call.

@@ -11,7 +11,10 @@ fn at(generation: u64) -> Position {
 
 fn serving(agents: u64) -> LaneTimeline {
     let mut lane = LaneTimeline::default();
-    (0..agents).for_each(|session| assert!(lane.connected(session, &format!("pod-{session}").into(), 0)));
+    for session in 0..agents {
+        assert!(lane.connected(session, &format!("pod-{session}").into()));
+        lane.already_serves(session, None, 0);
+    }
     lane
 }
 
@@ -50,15 +53,36 @@ fn batched_or_rejected_changes_count_from_the_oldest() {
 }
 
 #[test]
-fn time_before_an_agent_connects_is_not_lag() {
+fn time_before_a_proxy_serves_is_not_lag() {
     let mut lane = LaneTimeline::default();
     publish(&mut lane, at(1), 100, Some(7));
-    lane.connected(0, &"new".into(), 5_000);
+    lane.connected(0, &"new".into());
     assert_eq!(lane.sent(0, at(1), 5_001), None, "nor is it in a trace from before");
-    assert_eq!(lag(&mut lane, 0, at(1), 5_002), None);
-    publish(&mut lane, at(2), 4_995, None);
-    lane.sent(0, at(2), 5_010);
-    assert_eq!(lag(&mut lane, 0, at(2), 5_040), Some(40));
+    publish(&mut lane, at(2), 5_010, None);
+    lane.sent(0, at(2), 5_020);
+    publish(&mut lane, at(3), 6_000, None);
+    assert_eq!(lag(&mut lane, 0, at(2), 9_000), None);
+    lane.sent(0, at(3), 9_010);
+    assert_eq!(lag(&mut lane, 0, at(3), 9_040), Some(40));
+}
+
+#[test]
+fn a_returning_proxy_gives_one_sample_from_its_oldest_missing_change() {
+    for needs_push in [true, false] {
+        let mut lane = LaneTimeline::default();
+        lane.connected(0, &"returning".into());
+        for _resumed in 0..2 {
+            lane.already_serves(0, Some(Missing { position: at(2), seen_us: 100 }), 5_000);
+        }
+        assert_eq!(lag(&mut lane, 0, at(1), 5_001), None, "an older version does not end the lag");
+
+        if needs_push {
+            lane.sent(0, at(3), 5_010);
+        }
+        let acked = lane.acknowledged(0, at(3), Timings::default(), 5_100).unwrap();
+        assert_eq!((acked.lag_us, acked.stages.iter().map(|(_, us)| us).sum()), (5_000, 5_000));
+        assert_eq!(lane.awaited().count(), 0);
+    }
 }
 
 #[test]
