@@ -10,6 +10,7 @@
 //! 6. [`report`] derives what is live; `report/objects/rejections.rs` records why a push was rejected.
 //! 7. `status_writer` and [`admin`] expose the report through the API server and over HTTP.
 //!
+//! [`traffic`] asks the proxies about their requests for the callers of [`admin`].
 //! [`auth`] and [`ca`] enroll agents, `provision` creates the proxies of Gateways that have their own fleet, [`acme`]
 //! orders certificates, [`leader`] elects the replica that pushes, [`webhook`] validates objects at admission, and
 //! [`telemetry`] provides metrics and traces. `app` starts all tasks as [`args`] specifies, and [`tasks`] supervises
@@ -37,6 +38,7 @@ pub mod source;
 mod status_writer;
 pub mod tasks;
 pub mod telemetry;
+pub mod traffic;
 pub mod webhook;
 
 pub use app::metrics::declared_metrics;

@@ -10,7 +10,7 @@ use prometheus_client::metrics::counter::Counter;
 use push::grpc::server::{Lane, SessionHandler, Welcome};
 use push::server_session::measure::{Measurement, Push};
 use push::server_session::{Close, Event, OTHER_PROTOCOL, Role};
-use push::{Version, limits};
+use push::{Version, ViewReport, limits};
 use tokio::sync::watch;
 use translate::FleetName;
 
@@ -22,6 +22,7 @@ use crate::pipeline::Publisher;
 use crate::report::{AgentEvent, Rejection};
 use crate::telemetry::metrics::Registry;
 use crate::telemetry::timeline::FleetTimeline;
+use crate::traffic::{Delivery, Traffic};
 
 /// Counts the bytes sent to agents. The series are resolved once, so counting takes no lock.
 #[derive(Debug)]
@@ -52,24 +53,32 @@ pub struct Sessions {
     lead: Leadership,
     membership: Option<Membership>,
     sent: SentBytes,
+    traffic: Arc<Traffic>,
     tenant_raises: Mutex<RaiseBackoff>,
 }
 
 impl Sessions {
     /// Creates the handler. Without `membership`, a valid certificate is sufficient authorization.
     pub fn new(publisher: Publisher, lead: Leadership, membership: Option<Membership>, sent: SentBytes) -> Sessions {
-        Sessions { publisher, lead, membership, sent, tenant_raises: Mutex::default() }
+        Sessions { publisher, lead, membership, sent, traffic: Arc::default(), tenant_raises: Mutex::default() }
+    }
+
+    /// Returns the collector that gets the agents' reports of traffic views.
+    pub(crate) fn traffic(&self) -> Arc<Traffic> {
+        Arc::clone(&self.traffic)
     }
 
     /// Returns a fleet's timeline, creating it for the first agent so that unused fleets cost no series.
     fn timeline_of(&self, name: &FleetName) -> Option<Arc<FleetTimeline>> {
         let Publisher { report, timeline, .. } = &self.publisher;
         // The lock keeps the fleet from being deleted in between.
-        report.read(|report| {
+        report.update(|report| {
             if report.proxies().fleets().contains_key(name) && timeline.fleet(name).is_none() {
                 timeline.add_fleet(name);
             }
-            timeline.fleet(name)
+            let fleet = timeline.fleet(name)?;
+            report.set_timeline(name, Arc::clone(&fleet));
+            Some(fleet)
         })
     }
 
@@ -234,6 +243,7 @@ impl SessionHandler for Sessions {
                     uid: agent.uid.clone(),
                     scalwsd_version: facts.scalwsd_version.clone(),
                 });
+                record(AgentEvent::Roots(facts.applied.map(|(_, root)| [root, facts.member_root])));
                 record(AgentEvent::Served(facts.served));
                 if facts.lacks_rate_limit_store {
                     record(AgentEvent::NoRateLimitStore);
@@ -281,6 +291,11 @@ impl SessionHandler for Sessions {
                 record(AgentEvent::Disconnected { session, why: reason(&close), silent: close == Close::Silent });
             }
         }
+    }
+
+    fn view_report(&self, agent: &AgentIdentity, context: &SessionContext, report: ViewReport) {
+        let fleet = context.fleet.clone();
+        self.traffic.receive(Delivery { fleet, uid: agent.uid.clone(), proxy: context.agent.clone(), report });
     }
 
     fn heartbeat_ms(&self) -> u64 {

@@ -5,6 +5,9 @@ use std::net::IpAddr;
 use http::uri::Authority;
 use http::{Method, header};
 
+use super::restrict::traffic::Viewer;
+use crate::traffic::Account;
+
 /// What the clients of a listener may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
@@ -21,11 +24,21 @@ pub(super) enum Access {
 }
 
 impl Access {
+    /// Returns what the clients may see of the traffic views.
+    pub(super) fn viewer(self) -> Viewer {
+        match self {
+            Access::Owner | Access::Loopback => Viewer { account: Account::Administrators, sees_private: true },
+            Access::SharedLoopback | Access::Network | Access::Probes => {
+                Viewer { account: Account::Anonymous, sees_private: false }
+            }
+        }
+    }
+
     /// Returns why a request is denied. Not applied to health and metrics.
     pub(super) fn denial(self, head: &http::request::Parts) -> Option<&'static str> {
         let reads = head.method == Method::GET;
         // A host's configuration and history reveal its access rules, and listing the owners takes time from translation.
-        let is_private = ["/debug/", "/v1/owners", "/v1/history", super::HOSTS]
+        let is_private = ["/debug/", "/v1/owners", "/v1/history", "/v1/failing-objects", super::HOSTS]
             .iter()
             .any(|below| head.uri.path().starts_with(below));
         match self {
@@ -77,6 +90,12 @@ mod tests {
             (Access::Network, "GET", "/v1/owners", "localhost", false, false),
             (Access::Network, "GET", "/v1/history", "localhost", false, false),
             (Access::Probes, "GET", "/v1/status", "localhost", false, false),
+            (Access::Network, "GET", "/v1/failures", "localhost", false, true),
+            (Access::Network, "GET", "/v1/failing-objects", "localhost", false, false),
+            (Access::Network, "POST", "/v1/watch", "localhost", false, false),
+            (Access::SharedLoopback, "POST", "/v1/watch", "localhost", false, false),
+            (Access::Loopback, "POST", "/v1/watch", "localhost", true, false),
+            (Access::Probes, "GET", "/v1/failures", "localhost", false, false),
         ] {
             let mut request = http::Request::builder().method(method).uri(path).header("host", host);
             if origin {

@@ -3,6 +3,8 @@
 //! An object's conditions and Events stay, because its owner can read them anyway. Other free text can quote any
 //! object, so it is cut or replaced.
 
+pub(super) mod traffic;
+
 use config::{
     Action, Body, CertificateName, HostTls, Kind, ListenerOptions, Loaded, MemberSource, ResourceId, State, TypedName,
 };

@@ -2,6 +2,7 @@
 
 mod changes;
 pub(super) mod tenant;
+pub(super) mod traffic;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +33,7 @@ use crate::report::{Report, StatusView};
 use crate::source::cluster::WatchStates;
 use crate::tasks::Tasks;
 use crate::telemetry::metrics::Registry;
+use crate::traffic::Traffic;
 
 pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
 /// RFC 1035 section 2.3.4.
@@ -50,6 +52,8 @@ pub struct Api {
     pub status: StatusView,
     /// The pipeline thread, for rescans and confirmations.
     pub worker: WorkerHandle,
+    /// The collector of the traffic views.
+    pub traffic: Arc<Traffic>,
     /// The health of the API server watches; empty for a manifest directory.
     pub watches: Arc<WatchStates>,
     /// The metrics to export.
@@ -81,6 +85,9 @@ pub(super) fn router(api: Api, access: Access) -> Router {
         .route("/v1/owners", get(owners))
         .route(HOSTS, get(|State(api), uri| host(api, None, uri)))
         .route("/v1/hosts/{*name}", get(|State(api), uri| host(api, None, uri)))
+        .route(traffic::FAILURES, get(traffic::failures))
+        .route("/v1/failing-objects", get(traffic::failing_objects))
+        .route("/v1/watch", post(traffic::watch))
         .route("/v1/wait", post(wait))
         .route("/v1/confirm", post(confirm))
         .route("/v1/history", get(changes::history))
@@ -97,7 +104,8 @@ pub(super) fn router(api: Api, access: Access) -> Router {
 }
 
 async fn authorize(State(access): State<Access>, request: Request, next: Next) -> Response {
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
+    head.extensions.insert(access.viewer());
     let is_probe =
         head.method == Method::GET && matches!(head.uri.path(), "/healthz" | "/readyz" | "/metrics" | "/identity");
     let denial = if is_probe { None } else { access.denial(&head) };

@@ -24,11 +24,14 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
+use super::restrict::traffic::Viewer;
 use super::routes::tenant::{Tenant, router};
+use super::routes::traffic::FAILURES;
 use super::routes::{Api, MAX_BODY_BYTES, failure};
 use crate::auth::bound_token::Rejection;
-use crate::auth::namespace_authenticator::NamespaceAuthenticator;
+use crate::auth::namespace_authenticator::{NamespaceAuthenticator, TenantToken};
 use crate::ca::service_certificate::Certificate;
+use crate::traffic::Account;
 
 /// The limit of connections that are not authenticated yet. A further one evicts one of them.
 const MAX_UNAUTHENTICATED: usize = 256;
@@ -39,7 +42,7 @@ const MAX_BUILDS: usize = 2;
 const RESPONSE_BYTES_MAX: u64 = 5 << 20;
 const HEADER_BYTES_MAX: usize = 16 << 10;
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// For the longest wait and its response.
+/// For the longest wait or stream, and its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The listener of the tenant API and what it needs to start.
@@ -133,14 +136,18 @@ impl Server {
         }
 
         let token = request.headers().get(TENANT_TOKEN_HEADER).and_then(|value| value.to_str().ok());
-        let namespace = match self.authenticator.authenticate(token.unwrap_or_default()).await {
-            Ok(namespace) => namespace,
-            Err(rejection) => return Ok(unauthenticated(rejection)),
-        };
+        let TenantToken { namespace, is_pod_bound } =
+            match self.authenticator.authenticate(token.unwrap_or_default()).await {
+                Ok(verified) => verified,
+                Err(rejection) => return Ok(unauthenticated(rejection)),
+            };
 
         let Some((quota, permit)) = self.acquire(&namespace) else { return Ok(too_many_requests()) };
         let permit = Arc::clone(state.permit.get_or_init(|| Arc::new(permit)));
         state.admitted.notify_one();
+        // Any pod can mount a token for itself, but requesting one that is not bound to a pod takes a permission.
+        let viewer = Viewer { account: Account::Namespace(namespace.clone()), sees_private: !is_pod_bound };
+        request.extensions_mut().insert(viewer);
         request.extensions_mut().insert(Tenant(namespace));
 
         // Work on the blocking pool cannot be canceled, so it must keep its permits when the client disconnects.
@@ -156,8 +163,8 @@ impl Server {
     }
 
     async fn build(&self, request: Request<Body>, quota: &Quota) -> Response {
-        // The only other request is a wait, which paces itself.
-        let is_read = request.method() == Method::GET;
+        // Waits and traffic views pace themselves, and would hold the permits while they do nothing.
+        let is_read = request.method() == Method::GET && request.uri().path() != FAILURES;
         let _permits = if is_read { Some((quota.build.acquire().await, self.builds.acquire().await)) } else { None };
         let Ok(response) = self.router.call(request).await;
         if response.body().size_hint().lower() > RESPONSE_BYTES_MAX {

@@ -165,7 +165,13 @@ impl Service {
             args,
         } = self;
         let (enroll_tls, push_tls) = server_certificate::slots(&ca.load(), &metrics.server_expiry)?;
+        let sessions = Arc::new(Sessions::new(publisher.clone(), lead, membership, metrics.sent));
+        let traffic = sessions.traffic();
+        let status_view = publisher.status();
+        tasks.spawn_thread("traffic views", move || traffic.run(&status_view))?;
+
         let api = admin::Api {
+            traffic: sessions.traffic(),
             status: publisher.status(),
             watches: metrics.watches,
             registry: Arc::new(registry),
@@ -193,7 +199,6 @@ impl Service {
             authenticator,
             stop.clone().cancelled_owned(),
         );
-        let sessions = Arc::new(Sessions::new(publisher.clone(), lead, membership, metrics.sent));
 
         let push_listener = push_listener.into_std()?;
         let tls = Arc::clone(&push_tls);

@@ -142,6 +142,12 @@ pub(super) fn service_account<'a>(
     Ok((namespace, service_account))
 }
 
+/// Returns whether a TokenReview says anything about a pod, which it does only for a token that is bound to one.
+pub(super) fn names_pod(status: &TokenReviewStatus) -> bool {
+    let extra = status.user.as_ref().and_then(|user| user.extra.as_ref());
+    extra.is_some_and(|extra| extra.contains_key(POD_NAME) || extra.contains_key(POD_UID))
+}
+
 /// Extracts the verified claims from a TokenReview.
 ///
 /// # Errors

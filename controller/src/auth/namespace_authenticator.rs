@@ -17,6 +17,12 @@ use crate::tasks::Tasks;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// What a TokenReview has verified of a token.
+pub(crate) struct TenantToken {
+    pub(crate) namespace: String,
+    pub(crate) is_pod_bound: bool,
+}
+
 /// Reviews tokens, with a budget for each namespace that is apart from those of agents.
 pub(crate) struct NamespaceAuthenticator {
     client: Client,
@@ -31,8 +37,8 @@ impl NamespaceAuthenticator {
         NamespaceAuthenticator { client, keys, limiter: Mutex::new(ReviewLimiter::new(Instant::now())) }
     }
 
-    /// Returns the namespace of the token. Every call spends from that namespace's budget, which so limits its requests.
-    pub(crate) async fn authenticate(&self, token: &str) -> Result<String, Rejection> {
+    /// Reviews a token. Every call spends from the budget of its namespace, which so limits its requests.
+    pub(crate) async fn authenticate(&self, token: &str) -> Result<TenantToken, Rejection> {
         let claims = bound_token::kubernetes_claims(token, SystemTime::now()).ok_or(Rejection::NotAuthenticated)?;
         let claimed = claims["namespace"].as_str().ok_or(Rejection::NotAuthenticated)?;
 
@@ -42,6 +48,7 @@ impl NamespaceAuthenticator {
 
         let review = tokio::time::timeout(TIMEOUT, review(&self.client, token, TENANT_AUDIENCE)).await;
         let status = review.unwrap_or(Err(Rejection::Unavailable))?;
-        Ok(bound_token::service_account(&status, TENANT_AUDIENCE)?.0.to_owned())
+        let (namespace, _) = bound_token::service_account(&status, TENANT_AUDIENCE)?;
+        Ok(TenantToken { namespace: namespace.to_owned(), is_pod_bound: bound_token::names_pod(&status) })
     }
 }

@@ -72,6 +72,7 @@ impl Controller {
             tasks: Default::default(),
             identity: "test".to_owned(),
             status: publisher.status(),
+            traffic: Arc::default(),
             watches: Arc::default(),
             registry: Arc::new(registry),
             worker: handle.clone(),
@@ -706,7 +707,7 @@ async fn the_overview_and_searches_are_bounded_and_start_with_what_matters() {
     let overview: status::Overview = serde_json::from_value(get("/v1/overview").await).unwrap();
     assert_eq!((overview.unserved, overview.troubles.len()), (apps + 1, 100));
     assert_eq!(overview.troubles[0].reference, "Ingress/default/zebra", "refused objects come first");
-    assert!(overview.push_lag_us.iter().any(Option::is_some));
+    assert_eq!(overview.push_lag_us, [None; 60], "an initial sync is not lag");
     for (text, total, first) in [
         ("HOST-7.example", 2, &["app-7", "wild"][..]),
         ("z.test", 2, &["other", "zebra"]),

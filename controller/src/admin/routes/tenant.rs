@@ -11,7 +11,8 @@ use http::{StatusCode, Uri};
 use status::{WaitRequest, namespace_of};
 
 use super::{
-    Api, blocking, changes, failure, host, json, limit, not_found, object_in, routes, wait_request, wait_response,
+    Api, blocking, changes, failure, host, json, limit, not_found, object_in, routes, traffic, wait_request,
+    wait_response,
 };
 use crate::admin::restrict;
 use crate::admin::wait::{self, WaitError};
@@ -36,6 +37,8 @@ pub(in crate::admin) fn router(api: Api) -> Router {
         .route("/v1/hosts/{*name}", get(host))
         .route("/v1/routes", get(list_routes))
         .route("/v1/history", get(history))
+        .route(traffic::FAILURES, get(traffic::failures))
+        .route("/v1/watch", post(traffic::watch))
         .route("/v1/wait", post(wait))
         .with_state(api)
         .fallback(async || failure(StatusCode::FORBIDDEN, "only administrators may send this request"))

@@ -3,6 +3,7 @@
 //! `liveness` decides where an object is live, `rejections` records why a push was rejected, and `events` derives an
 //! object's Events.
 
+mod endpoint_slices;
 pub(crate) mod events;
 pub(super) mod liveness;
 pub(super) mod object_log;
@@ -20,11 +21,12 @@ use config::{Kind, Name, ResourceId};
 use manifests::FileFinding;
 use translate::collections::Table;
 use translate::{
-    BackendRef, Change, ClusterState, ConditionReason, Draft, FleetName, GatewayStatus, Members, Object, ObjectId,
-    ObjectKind, Reason, Served,
+    BackendRef, Change, ClusterState, ConditionReason, Draft, FleetName, GatewayStatus, Members, NamespacedName,
+    Object, ObjectId, ObjectKind, Reason, Served,
 };
 
 use crate::deletion_guard::ObjectCounts;
+use endpoint_slices::EndpointSlices;
 use resource_users::ResourceUsers;
 
 /// The part of the report that the pipeline writes.
@@ -45,6 +47,7 @@ pub struct ObjectReport {
     /// Objects that are quarantined because they crashed or hung translation.
     pub(super) faults: BTreeSet<ObjectId>,
     pub(super) backends: BTreeMap<BackendRef, Members>,
+    slices: EndpointSlices,
     /// The keys of `backends` that have no members.
     pub(super) empty_backends: BTreeSet<BackendRef>,
     /// File findings by path, relative to the manifest directory.
@@ -110,6 +113,16 @@ impl ObjectReport {
         self.backends.get(backend).map(|members| members.len())
     }
 
+    /// Returns the objects that use a backend in any fleet.
+    pub(crate) fn users_of_backend(&self, backend: &BackendRef) -> impl Iterator<Item = &ObjectId> {
+        self.users.of_backend(backend)
+    }
+
+    /// Returns the EndpointSlices of a Service.
+    pub(crate) fn endpoint_slices_of(&self, service: &NamespacedName) -> Vec<Arc<Object>> {
+        self.slices.of(service)
+    }
+
     /// Returns the backends of an object that have no ready endpoint.
     pub(super) fn empty_backends_of(&self, object: &ObjectId) -> BTreeSet<BackendRef> {
         let Some(draft) = self.drafts.get(object) else { return BTreeSet::new() };
@@ -165,6 +178,9 @@ impl ObjectReport {
         self.faults.remove(&id);
         if let (ObjectKind::IngressClass, Some(classes)) = (id.kind(), &mut self.classes) {
             classes.apply(change);
+        }
+        if id.kind() == ObjectKind::EndpointSlice {
+            self.slices.apply(id.key(), change);
         }
         let Change::Put(object) = change else {
             self.proxy_fleets.remove(&id);

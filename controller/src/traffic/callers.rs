@@ -1,0 +1,191 @@
+//! Holds what callers currently want, within limits that no account can use up for another.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use traffic_views::{Coverage, FailingObject, Failures, Scope, Subject};
+
+use super::watch::{Subscription, Watch};
+
+/// The different scopes whose failures one account can request for one round.
+const SCOPES_MAX: usize = 16;
+const ADMINISTRATOR_SCOPES_MAX: usize = 64;
+/// Half of the concurrent requests that the tenant API allows a namespace.
+const NAMESPACE_STREAMS_MAX: usize = 8;
+const TENANT_STREAMS_MAX: usize = 64;
+const ADMINISTRATOR_STREAMS_MAX: usize = 32;
+/// How long a watch outlives its last stream, so that the client can resume it.
+const LINGER: Duration = Duration::from_secs(5);
+
+/// Whose limits a request counts against. The variants are in the order of their priority.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Account {
+    Administrators,
+    Namespace(String),
+    /// All clients of the listeners that serve only read-only status.
+    Anonymous,
+}
+
+/// Why a caller gets no view.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("the failures of {0} other objects were requested within this second; try again")]
+    TooManyScopes(usize),
+    #[error("the limit of {0} concurrent `tail` and `top` commands is reached; end one of them")]
+    TooManyStreams(usize),
+    #[error("all tenants together run {TENANT_STREAMS_MAX} `tail` and `top` commands; end one of this namespace")]
+    TooManyTenantStreams,
+    #[error("this controller replica is no longer the leader")]
+    NotLeading,
+}
+
+/// The merged reports for a scope, or for the objects that fail most.
+#[derive(Debug, Default)]
+pub(crate) struct Collected {
+    pub(crate) failures: Failures,
+    pub(crate) objects: Vec<FailingObject>,
+    pub(crate) coverage: Coverage,
+}
+
+/// Passes the result to all who asked the same.
+pub(super) type Reply = watch::Sender<Option<Arc<Collected>>>;
+
+/// A view that the next round must collect.
+#[derive(Debug)]
+pub(super) enum Demand {
+    Failures(Scope, Reply),
+    FailingObjects(Reply),
+    Watch(Arc<Watch>),
+}
+
+/// A stream, which keeps its watch running.
+#[derive(Debug)]
+struct Stream {
+    account: Account,
+    watch: Arc<Watch>,
+    /// Cancelled when either this value or the [`Subscription`] is dropped.
+    ended: DropGuard,
+    /// When a round first found the stream ended.
+    ended_at: Option<Instant>,
+}
+
+impl Stream {
+    fn is_open(&self) -> bool {
+        !self.ended.token().is_cancelled()
+    }
+
+    fn is_of_tenant(&self) -> bool {
+        self.account != Account::Administrators
+    }
+}
+
+/// The requests that wait for the next round, and the streams.
+#[derive(Debug, Default)]
+pub(super) struct Callers {
+    requests: BTreeMap<Option<Scope>, (Account, Reply)>,
+    /// Oldest first.
+    streams: Vec<Stream>,
+}
+
+impl Callers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.requests.is_empty() && self.streams.is_empty()
+    }
+
+    /// Requests the failures of `scope` from the next round, or the objects that fail most.
+    pub(super) fn ask(
+        &mut self,
+        account: Account,
+        scope: Option<Scope>,
+    ) -> Result<watch::Receiver<Option<Arc<Collected>>>, Refusal> {
+        if let Some((charged, reply)) = self.requests.get_mut(&scope) {
+            *charged = account.min(charged.clone());
+            return Ok(reply.subscribe());
+        }
+
+        let limit = if account == Account::Administrators { ADMINISTRATOR_SCOPES_MAX } else { SCOPES_MAX };
+        if self.requests.values().filter(|(charged, _)| *charged == account).count() >= limit {
+            return Err(Refusal::TooManyScopes(limit));
+        }
+
+        let (reply, receiver) = watch::channel(None);
+        self.requests.insert(scope, (account, reply));
+        Ok(receiver)
+    }
+
+    /// Opens a stream of the watch with this scope and subject, which is started unless it runs.
+    pub(super) fn subscribe(
+        &mut self,
+        account: Account,
+        scope: Scope,
+        subject: Subject,
+        after: Option<&str>,
+    ) -> Result<Subscription, Refusal> {
+        let mut running = self.streams.iter().map(|stream| &stream.watch);
+        let same = running.find(|watch| watch.query.scope == scope && watch.query.subject == subject).cloned();
+        let watch = same.unwrap_or_else(|| Arc::new(Watch::new(scope, subject)));
+
+        // The new stream replaces the one that it resumes.
+        self.streams.retain(|old| old.is_open() || old.account != account || !Arc::ptr_eq(&old.watch, &watch));
+        self.make_room(&account)?;
+
+        let ended = CancellationToken::new();
+        let subscription = watch.subscribe(after, ended.clone());
+        self.streams.push(Stream { account, watch, ended: ended.drop_guard(), ended_at: None });
+        Ok(subscription)
+    }
+
+    fn make_room(&mut self, account: &Account) -> Result<(), Refusal> {
+        let is_tenant = *account != Account::Administrators;
+        let limit = if is_tenant { NAMESPACE_STREAMS_MAX } else { ADMINISTRATOR_STREAMS_MAX };
+        let own = self.count(account);
+        if own >= limit {
+            let ended = self.streams.iter().position(|stream| stream.account == *account && !stream.is_open());
+            self.streams.remove(ended.ok_or(Refusal::TooManyStreams(limit))?);
+            return Ok(());
+        }
+
+        let tenants = || self.streams.iter().enumerate().filter(|(_, stream)| stream.is_of_tenant());
+        if !is_tenant || tenants().count() < TENANT_STREAMS_MAX {
+            return Ok(());
+        }
+
+        // Every namespace gets one stream, whatever the others do. Of equal maxima, `max_by_key` returns the last.
+        let mut replaced = tenants().find(|(_, stream)| !stream.is_open());
+        if replaced.is_none() && own == 0 {
+            replaced = tenants().rev().max_by_key(|(_, stream)| self.count(&stream.account));
+        }
+        let (index, _) = replaced.ok_or(Refusal::TooManyTenantStreams)?;
+        self.streams.remove(index);
+        Ok(())
+    }
+
+    fn count(&self, account: &Account) -> usize {
+        self.streams.iter().filter(|stream| stream.account == *account).count()
+    }
+
+    /// Returns each view of the next round once, and ends the watches that nobody has resumed.
+    pub(super) fn take_demands(&mut self, now: Instant) -> Vec<(Account, Demand)> {
+        self.streams.retain_mut(|stream| stream.is_open() || now < *stream.ended_at.get_or_insert(now) + LINGER);
+
+        let mut demands = Vec::new();
+        for (scope, (account, reply)) in std::mem::take(&mut self.requests) {
+            let demand = match scope {
+                Some(scope) => Demand::Failures(scope, reply),
+                None => Demand::FailingObjects(reply),
+            };
+            demands.push((account, demand));
+        }
+
+        for (index, Stream { account, watch, .. }) in self.streams.iter().enumerate() {
+            let is_first = !self.streams[..index].iter().any(|earlier| Arc::ptr_eq(&earlier.watch, watch));
+            if is_first {
+                demands.push((account.clone(), Demand::Watch(Arc::clone(watch))));
+            }
+        }
+        demands
+    }
+}
