@@ -126,6 +126,7 @@ impl Key {
             // Ingresses are found through their classes, and routes through their parents.
             Key::Fleet(_) => matches!(reader, Unit::Parent(_) | Unit::ClassStatus(_) | Unit::Challenge(_)),
             Key::Host(_) => matches!(reader, Unit::Alias(_)),
+            Key::PoliciesOf(_) => matches!(reader, Unit::Output(_)),
             Key::ProxyFleet(_)
             | Key::Placement(_)
             | Key::Consent(_)
@@ -133,7 +134,6 @@ impl Key {
             | Key::Service(_)
             | Key::Slices(_)
             | Key::Secret(_)
-            | Key::PoliciesOf(_)
             | Key::Parsed(_)
             | Key::Tls(_)
             | Key::Claims(_)
@@ -335,8 +335,13 @@ fn output_reads(stages: &Stages, key: &NamespacedName) -> Vec<Key> {
     let Some(parsed) = stages.parsed(key) else { return keys };
     keys.extend(parsed.fleet.clone().map(Key::Fleet));
     for host in parsed.hosts() {
-        let names = stages.hosts.get(&host).into_iter().flat_map(|state| state.modes().names.keys());
-        keys.extend(names.map(|name| Key::Alias(host.with(name))));
+        if let Some(state) = stages.hosts.get(&host) {
+            keys.extend(state.modes().names.keys().map(|name| Key::Alias(host.with(name))));
+            for listener in state.solver_site(key).into_iter().flat_map(|site| &site.listener.ids) {
+                let gateway = ObjectId::new(ObjectKind::Gateway, listener.gateway.clone());
+                keys.extend([gateway, listener.parent.clone()].map(Key::PoliciesOf));
+            }
+        }
         keys.push(Key::Host(host));
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{Domain, Resource};
+use config::{Domain, Level, Resource};
 
 use super::{Key, Stages, Unit};
 use crate::cluster::{ClusterState, FleetName, FleetSettings, Settings};
@@ -12,6 +12,7 @@ use crate::fleet::{self, FleetOutput, FleetState, PortUse};
 use crate::fleet_rules::{FleetView, Rules};
 use crate::gateway::backend_tls::{self, TlsPolicyView as _};
 use crate::gateway::parent::ParentView;
+use crate::gateway::route::policies;
 use crate::ingress::canary::{Candidate, Decisions};
 use crate::ingress::class::ClassView;
 use crate::ingress::hosts::{AliasClaim, AliasState, HostRequests, HostState, HostView};
@@ -31,6 +32,7 @@ use crate::references::route_policy::RoutePolicy;
 use crate::references::{ReferenceView, acme};
 use crate::tenancy::claims::HostClaims;
 use crate::tenancy::login_hosts::{self, MissingAssignment};
+use crate::tenancy::port_claims::ListenerId;
 use crate::tenancy::required_policies;
 
 /// The read access of one unit. It implements the view traits of all lower modules.
@@ -240,6 +242,10 @@ impl HostView for View<'_> {
 }
 
 impl OutputView for View<'_> {
+    fn listener_policies(&self, listeners: &[ListenerId]) -> Result<Vec<(Level, &RoutePolicy)>, String> {
+        policies::of_listeners(self, listeners)
+    }
+
     fn parsed(&self, key: &NamespacedName) -> Option<&Parsed> {
         self.reads(|| Key::Parsed(key.clone()));
         self.stages.parsed(key).map(Arc::as_ref)

@@ -133,7 +133,7 @@ impl PortOwner {
 
 /// A wildcard or catch-all that covers the host, on the same port.
 pub(crate) struct Wider<'a> {
-    domain: &'a Domain,
+    pub(super) domain: &'a Domain,
     ownership: &'a Ownership,
     pub(super) port: &'a PortOwner,
 }

@@ -8,6 +8,7 @@ use config::{Domain, ListenerName};
 
 use super::claims::HostClaims;
 use super::owner::Candidate;
+use super::port_claims::ListenerId;
 use super::port_owner::{Contest, Fallback, HostOwners, PortOwner};
 use crate::collections::SmallSet;
 use crate::model::HostKey;
@@ -20,6 +21,16 @@ pub(crate) struct ServingListener {
     /// The namespaces that the routes of a wildcard restrict the requests to. Empty if there is no such restriction.
     /// The proxy applies only that of the most specific hostname, so a fragment for the name must repeat it.
     pub(crate) exclusive_to: Vec<String>,
+    /// The listeners behind it, whose policies apply. There are several if Gateways are merged.
+    pub(crate) ids: Vec<ListenerId>,
+}
+
+impl ServingListener {
+    fn new(hostname: &Domain, port: &PortOwner, exclusive_to: &[String]) -> ServingListener {
+        let holders = port.listeners.iter().filter(|(_, decision)| decision.holds_host());
+        let ids = holders.map(|(id, _)| id.clone()).collect();
+        ServingListener { hostname: hostname.clone(), exclusive_to: exclusive_to.to_vec(), ids }
+    }
 }
 
 /// Where the solver Ingresses of a name are served, if a listener has its HTTP port.
@@ -70,7 +81,7 @@ impl Contest<'_> {
     ) -> Option<SolverSite> {
         let listener = self.serving_listener(decided)?;
 
-        // Whoever answers a token can get a certificate. These namespaces could answer it with a route too.
+        // A namespace that answers a token can get a certificate. These could answer it with a route too.
         let mut ingresses = SmallSet::default();
         for solver in claims.solvers() {
             let namespace = &*solver.source.namespace;
@@ -86,15 +97,16 @@ impl Contest<'_> {
     /// Returns `None` if an Ingress or nothing gets the requests.
     fn serving_listener(&self, decided: &PortOwner) -> Option<ServingListener> {
         if let Some(winner) = &decided.winner {
-            return Some(ServingListener { hostname: winner.listener_host.clone()?, exclusive_to: Vec::new() });
+            return Some(ServingListener::new(winner.listener_host.as_ref()?, decided, &[]));
         }
         if let Some(fallback) = &decided.fallback {
             let Fallback::TrustedRoutes(hostname) = fallback else { return None };
-            return Some(ServingListener { hostname: hostname.clone(), exclusive_to: Vec::new() });
+            let wider = self.wider.iter().find(|wider| wider.domain == hostname)?;
+            return Some(ServingListener::new(hostname, wider.port, &[]));
         }
 
         let wider = self.wider.iter().find(|wider| wider.port.winner.is_some() || wider.port.fallback.is_some())?;
-        let hostname = wider.port.winner.as_ref()?.listener_host.clone()?;
-        Some(ServingListener { hostname, exclusive_to: wider.port.exclusive_to.clone() })
+        let hostname = wider.port.winner.as_ref()?.listener_host.as_ref()?;
+        Some(ServingListener::new(hostname, wider.port, &wider.port.exclusive_to))
     }
 }

@@ -74,6 +74,11 @@ impl Engine {
     }
 
     pub(super) fn output(&mut self, unit: &Unit, key: &NamespacedName) {
+        // The policies that a solver reads depend on the listener that its host has now.
+        if matches!(unit, Unit::Output(_)) && self.stages.parsed(key).is_some_and(|parsed| parsed.is_solver) {
+            self.declare(unit, unit.declared_reads(&self.cluster, &self.stages));
+        }
+
         let (mut new, fragments) = output::output(&View::new(&self.cluster, &self.stages, unit), key).unzip();
         if let Some(fleet) = new.as_ref().and_then(|new| new.fleet.as_ref()) {
             fragments.into_iter().flatten().for_each(|resource| self.ledger.put(fleet, resource));

@@ -17,6 +17,7 @@ use crate::objects::{NamespacedName, ObjectId, ObjectKind, Tenancy};
 use crate::references::ReferenceView;
 use crate::references::forward_settings::ForwardSettings;
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies};
+use crate::tenancy::port_claims::ListenerId;
 use crate::tenancy::port_owner::Decision;
 use crate::tenancy::required_policies;
 
@@ -29,7 +30,7 @@ pub(crate) trait PolicyView: ReferenceView + OwnerView + GatewayClassView {
 }
 
 /// The policies of the fleet, a listener and its parents, outermost first, or why the route cannot have them.
-pub(super) type Inherited<'a> = Result<Vec<(Level, &'a RoutePolicy)>, String>;
+pub(crate) type Inherited<'a> = Result<Vec<(Level, &'a RoutePolicy)>, String>;
 
 /// Returns the policies that target an object or a section. One more than a route can have is enough to reject it.
 fn attached<'a>(view: &'a dyn PolicyView, target: &ObjectId, section: Option<&str>) -> &'a [Arc<RoutePolicy>] {
@@ -40,6 +41,32 @@ fn attached<'a>(view: &'a dyn PolicyView, target: &ObjectId, section: Option<&st
 /// See [`TargetPolicies::missing_section`].
 fn missing_section<'a>(view: &'a dyn PolicyView, target: &ObjectId) -> Option<&'a String> {
     view.policies_of(target)?.missing_section.as_ref()
+}
+
+/// Returns the policies of a listener's Gateway, of its ListenerSet and of the listener itself.
+fn of_listener<'a>(view: &'a dyn PolicyView, listener: &ListenerId) -> [(Level, &'a [Arc<RoutePolicy>]); 3] {
+    let gateway = ObjectId::new(ObjectKind::Gateway, listener.gateway.clone());
+    let parent = &listener.parent;
+    [
+        (Level::Gateway, attached(view, &gateway, None)),
+        (Level::ListenerSet, if *parent == gateway { &[] } else { attached(view, parent, None) }),
+        (Level::Listener, attached(view, parent, Some(&listener.section.name))),
+    ]
+}
+
+/// Returns the policies that every route on all of `listeners` inherits from them.
+pub(crate) fn of_listeners<'a>(view: &'a dyn PolicyView, listeners: &[ListenerId]) -> Inherited<'a> {
+    let mut all = Vec::new();
+    for listener in listeners {
+        if let Some(why) = missing_section(view, &listener.parent) {
+            return Err(why.clone());
+        }
+        for (level, policies) in of_listener(view, listener) {
+            all.extend(policies.iter().map(|policy| (level, &**policy)));
+        }
+    }
+    all.sort_by_key(|(level, _)| *level);
+    Ok(unique(all.into_iter()))
 }
 
 /// The policies that a route inherits, by fleet, port and hostname of the listener.
@@ -55,7 +82,6 @@ impl<'a> ListenerPolicies<'a> {
         let mut levels: BTreeMap<_, [Vec<(Level, &'a RoutePolicy)>; 4]> = BTreeMap::new();
         let mut errors = BTreeMap::new();
         for attachment in &route.attachments {
-            let gateway = ObjectId::new(ObjectKind::Gateway, attachment.gateway.clone());
             for site in attachment.sites.iter().flatten() {
                 let Some((fleet, port)) = attachment.fleet.as_ref().zip(site.port) else { continue };
                 let key = (fleet, port, &site.host);
@@ -70,18 +96,13 @@ impl<'a> ListenerPolicies<'a> {
                     }
                 }
 
-                let parent = &site.listener.parent;
-                if let Some(why) = missing_section(view, parent)
+                if let Some(why) = missing_section(view, &site.listener.parent)
                     && may_serve(view, fleet, port, site)
                 {
                     errors.insert(key, Err(why.clone()));
                 }
 
-                let own = [
-                    (Level::Gateway, attached(view, &gateway, None)),
-                    (Level::ListenerSet, if *parent == gateway { &[] } else { attached(view, parent, None) }),
-                    (Level::Listener, attached(view, parent, Some(&site.listener.section.name))),
-                ];
+                let own = of_listener(view, &site.listener);
                 // Otherwise the route's owner could place a policy first, through a Gateway that has lost the host.
                 if own.iter().any(|(_, policies)| !policies.is_empty()) && may_serve(view, fleet, port, site) {
                     for (list, (level, policies)) in levels.entry(key).or_default()[1..].iter_mut().zip(own) {

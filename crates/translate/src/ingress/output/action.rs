@@ -8,6 +8,7 @@ use crate::grammar::variables::Rewrite;
 use crate::ingress::hosts::HostState;
 use crate::ingress::parse::Route;
 use crate::ingress::path_claims::PathKind;
+use crate::ingress::resolve::ResolvedAnnotations;
 use crate::model::{Finding, Reason};
 use crate::objects::json_len;
 use crate::references::policy_chain::auth_exemption;
@@ -75,12 +76,24 @@ impl Builder<'_> {
             port: rules.https_port,
             trim_slash: !routing.preserve_trailing_slash,
         });
-        let exemption = auth_exemption(&rules.settings.no_auth_paths, |path| lies_below(route, host, path));
-        let of_fleet = self.parsed.annotations.access.fleet_chain(&rules.policies);
-        self.resolved.chain(of_fleet, exemption).apply(&mut base, &mut self.shared);
+        self.set_policies(&mut base, self.resolved, route, host);
         base.response_headers = changes(&self.resolved.response_headers);
         base.recording = routing.recording.clone();
         base
+    }
+
+    /// Gives `action` the policies of the fleet and of `resolved`, in place of any that it has.
+    pub(super) fn set_policies(
+        &mut self,
+        action: &mut RouteAction,
+        resolved: &ResolvedAnnotations,
+        route: &Route,
+        host: &HostState,
+    ) {
+        let Some(rules) = self.rules else { return };
+        let exemption = auth_exemption(&rules.settings.no_auth_paths, |path| lies_below(route, host, path));
+        let of_fleet = self.parsed.annotations.access.fleet_chain(&rules.policies);
+        resolved.chain(of_fleet, exemption).apply(action, &mut self.shared);
     }
 }
 

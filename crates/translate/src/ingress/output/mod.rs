@@ -16,7 +16,7 @@ mod verification;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{Domain, HostTls, ObjectRef, Resource, ResourceId};
+use config::{Domain, HostTls, Level, ObjectRef, Resource, ResourceId};
 
 pub(crate) use self::backend::service_port;
 pub use self::verification::is_private_name;
@@ -33,8 +33,9 @@ use crate::fleet_rules::Rules;
 use crate::model::{BackendRef, Draft, Finding, HostKey, Reason, Served, Severity, SharedResources, annotation_field};
 use crate::objects::{FINDINGS_MAX, NamespacedName};
 use crate::references::pool::Server;
-use crate::references::route_policy::{redirect_uri_note, route_policy_resource};
+use crate::references::route_policy::{RoutePolicy, redirect_uri_note, route_policy_resource};
 use crate::tenancy::login_hosts::MissingAssignment;
+use crate::tenancy::port_claims::ListenerId;
 
 /// Read access to the results of all earlier stages.
 pub(crate) trait OutputView: HostView {
@@ -48,6 +49,8 @@ pub(crate) trait OutputView: HostView {
     /// Returns the canary routes in `namespace` that match `route`, oldest first.
     fn candidates(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Candidate>;
     fn decisions(&self, canary: &NamespacedName) -> Option<&SmallMap<NamespacedName, Decisions>>;
+    /// Returns the policies that routes inherit from these listeners, outermost first, or why they cannot be applied.
+    fn listener_policies(&self, listeners: &[ListenerId]) -> Result<Vec<(Level, &RoutePolicy)>, String>;
 }
 
 /// The translation of one Ingress, without the bodies of its fragments.

@@ -1,31 +1,79 @@
 //! An ACME solver answers its tokens on the listener that has the HTTP port of its host.
 
-use config::{Claims, Kind, Match, ResourceId, RouteAction};
+use config::limits::POLICIES_MAX;
+use config::{Claims, Disabled, Kind, Match, ResourceId, RouteAction};
 
 use super::Builder;
 use super::host::ServedHost;
 use super::order;
-use crate::tenancy::solvers::SolverSite;
+use crate::ingress::resolve::ResolvedAnnotations;
+use crate::model::{Finding, Reason};
+use crate::tenancy::required_policies;
+use crate::tenancy::solvers::{ServingListener, SolverSite};
 
 impl Builder<'_> {
     /// Builds the fragment of a solver that shares its host with routes.
     pub(super) fn solver_fragment(&mut self, site: ServedHost<'_>, solver_site: &SolverSite) {
-        let disabled = self.disabled(site);
+        let SolverSite { port, listener, .. } = solver_site;
         let claimant = self.parsed.claimant(site.claim);
-        let mut matches = Vec::new();
-        let mut actions = Vec::new();
-        for route in &site.claim.routes {
-            matches.push(order::acme_token(route, &claimant));
-            if disabled.is_none() {
-                // The fragment is not on the HTTPS port, and other namespaces may have routes beside it.
-                actions.push(RouteAction { to_https: None, shared_host: true, ..self.route(site, route, false) });
+        let matches = site.claim.routes.iter().map(|route| order::acme_token(route, &claimant)).collect();
+
+        if let Some(disabled) = self.disabled(site) {
+            self.put(site, matches, Vec::new(), Some(&disabled));
+        } else {
+            match self.solver_actions(site, listener) {
+                Ok(actions) => self.put(site, matches, actions, None),
+                Err(why) => {
+                    let message = format!("the solver returns 503 on host {}: {why}", site.name);
+                    self.partial = true;
+                    self.report(Finding::warning(
+                        Reason::ReferenceInvalid,
+                        site.claim.field.to_string(),
+                        message.clone(),
+                    ));
+                    let disabled = Disabled { code: Reason::ReferenceInvalid.to_string(), message };
+                    self.put(site, matches, Vec::new(), Some(&disabled));
+                }
             }
         }
-        self.put(site, matches, actions, disabled.as_ref());
 
-        let SolverSite { port, listener, .. } = solver_site;
         self.resources.insert(ResourceId { kind: Kind::Listener, name: port.to_name() });
         self.resources.insert(site.key.with(&listener.hostname).resource_id(*port));
+    }
+
+    /// Fails if the policies of the listener cannot be applied.
+    fn solver_actions(&mut self, site: ServedHost<'_>, listener: &ServingListener) -> Result<Vec<RouteAction>, String> {
+        let resolved = self.with_policies_of(listener)?;
+        let mut actions = Vec::new();
+        for route in &site.claim.routes {
+            // The fragment is not on the HTTPS port, and other namespaces may have routes beside it.
+            let mut action = RouteAction { to_https: None, shared_host: true, ..self.route(site, route, false) };
+            self.set_policies(&mut action, &resolved, route, site.host);
+            if action.policies.len() > POLICIES_MAX {
+                return Err(format!("more than {POLICIES_MAX} policies apply with those of the Gateway; remove some"));
+            }
+            actions.push(action);
+        }
+        Ok(actions)
+    }
+
+    /// Adds the policies of a listener where a route has them: after those that the fleet requires, and before its own.
+    fn with_policies_of(&self, listener: &ServingListener) -> Result<ResolvedAnnotations, String> {
+        let mut resolved = self.resolved.clone();
+        let Some(rules) = self.rules else { return Ok(resolved) };
+        let tenancy = &rules.settings.tenancy;
+
+        let mut inherited = Vec::new();
+        for (level, policy) in self.view.listener_policies(&listener.ids)? {
+            let compiled = policy.bind(&self.parsed.key.namespace, tenancy);
+            inherited.push((level, compiled.map_err(|finding| finding.message.to_string())?));
+        }
+
+        let own = self.parsed.annotations.access.policies.iter();
+        let required = own.take_while(|key| required_policies::all(tenancy).any(|required| required == **key)).count();
+        let after = resolved.route_policies.split_off(required.min(resolved.route_policies.len()));
+        resolved.route_policies.extend(inherited.into_iter().chain(after));
+        Ok(resolved)
     }
 }
 

@@ -5,6 +5,7 @@ use translate::Engine;
 
 use super::shared_gateway::{below, in_every_order, matched, on_port, only_on, shared};
 use super::{HOST, deletes, hostless, ingress, puts, restart_after, route, start, step, with};
+use crate::support::gateway_api::manifest;
 use crate::support::proxy::{Outcome, Proxy, Request, Response};
 use crate::support::shared_hosts::TOKEN_PATH;
 use crate::support::{assert_consistent, object, prefixed, shared_hosts};
@@ -150,6 +151,59 @@ fn a_solver_keeps_its_own_access_control_and_a_rejected_one_closes_only_its_toke
         assert!(answers_token(&engine), "{annotations}");
         assert_eq!(send(&engine, false, TOKEN_PATH).outcome, outcome, "{annotations}");
         assert_eq!(matched(&engine, "/"), "shop", "{annotations}");
+    }
+}
+
+fn gateway_policy(mut spec: Value, section: Option<&str>) -> Value {
+    let group = "gateway.networking.k8s.io";
+    spec["targetRefs"] = json!([{"group": group, "kind": "Gateway", "name": "g", "sectionName": section}]);
+    manifest("RoutePolicy", "infra", "edge", 0, spec)
+}
+
+#[test]
+fn the_allow_list_of_the_gateway_applies_to_every_solver_for_as_long_as_it_exists() {
+    let policy = [gateway_policy(json!({"allowSourceRanges": ["10.0.0.0/8"]}), None)];
+    for (objects, namespaces) in layouts() {
+        for namespace in namespaces {
+            let context = format!("{namespace} in {}", json!(objects));
+            let mut engine = start(&objects);
+            step(&mut engine, puts(&[solver(namespace)]));
+            let open = send(&engine, false, TOKEN_PATH).outcome;
+            assert_ne!(open, Outcome::Denied, "{context}");
+
+            step(&mut engine, puts(&policy));
+            assert_consistent(&engine.translation());
+            assert!(answers_token(&engine), "{context}");
+            assert_eq!(send(&engine, false, TOKEN_PATH).outcome, Outcome::Denied, "{context}");
+
+            step(&mut engine, deletes(&policy));
+            assert_eq!(send(&engine, false, TOKEN_PATH).outcome, open, "{context}");
+        }
+    }
+}
+
+#[test]
+fn a_solver_gets_the_same_response_as_a_route_under_any_policy_of_the_gateway() {
+    let gateway = shared(&[on_port(80, None), on_port(443, None)]);
+    let section = |index: usize| gateway["spec"]["listeners"][index]["name"].as_str();
+    let allow = || json!({"allowSourceRanges": ["10.0.0.0/8"]});
+    let keys = json!({"url": "https://id.example.com/keys"});
+    let jwt = json!({"jwt": {"issuer": "https://id.example.com", "audiences": ["shop"], "jwks": keys}});
+    for (policy, is_denied, is_closed) in [
+        (gateway_policy(allow(), section(0)), true, false),
+        (gateway_policy(allow(), section(1)), false, false),
+        (gateway_policy(jwt, None), false, false),
+        (gateway_policy(allow(), Some("missing")), false, true),
+        (gateway_policy(json!({"allowSourceRanges": ["invalid"]}), None), false, true),
+    ] {
+        let token_route = below("/.well-known/acme-challenge", route("shop", 1, HOST));
+        let mut engine = start(&[gateway.clone(), token_route, policy.clone()]);
+        assert_eq!(send(&engine, false, TOKEN_PATH).outcome == Outcome::Denied, is_denied, "{policy}");
+
+        step(&mut engine, puts(&[solver("shop")]));
+        assert!(answers_token(&engine), "{policy}");
+        assert_eq!(send(&engine, false, TOKEN_PATH).outcome == Outcome::Denied, is_denied, "{policy}");
+        assert_eq!(conflicts(&engine, &solver("shop")).contains("the solver returns 503"), is_closed, "{policy}");
     }
 }
 
