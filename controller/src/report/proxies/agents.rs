@@ -8,7 +8,7 @@ use proxy_api::admin::{NotLive, codes};
 use push::{Prefix, Version};
 use status::{AgentState, NotLiveReason, display_name};
 
-use super::lag::Progress;
+use super::change_log::Progress;
 use super::root_history::ServedEarlier;
 use super::version_times::VersionTimes;
 use crate::telemetry::timeline::Lane;

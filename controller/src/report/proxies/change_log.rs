@@ -10,7 +10,7 @@ use push::fleet::Published;
 use push::server_session::measure::Position;
 use push::{Prefix, Version};
 
-use crate::telemetry::timeline::Lane;
+use crate::telemetry::timeline::{Lane, Missing};
 
 /// The number of changes kept per fleet.
 pub(super) const KEPT_CHANGES: usize = 4_096;
@@ -41,6 +41,22 @@ impl Change {
             Lane::Configuration => self.root,
             Lane::Members => self.member_root,
         }
+    }
+}
+
+/// How far a proxy has come in one lane.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Progress {
+    /// `None` until the proxy is known to serve.
+    pub(super) has: Option<Position>,
+    /// A copy of the oldest missing change, because the log is bounded.
+    pub(super) oldest: Option<Missing>,
+}
+
+impl Progress {
+    pub(super) fn acknowledged(&mut self, position: Position) {
+        self.has = self.has.max(Some(position));
+        self.oldest.take_if(|oldest| oldest.position <= position);
     }
 }
 

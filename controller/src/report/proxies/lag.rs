@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use push::server_session::measure::Position;
 use translate::FleetName;
 
 use super::agents::Agent;
@@ -12,22 +11,6 @@ use super::change_log::ChangeLog;
 use super::timeliness::Timeliness;
 use crate::report::Report;
 use crate::telemetry::timeline::{FleetTimeline, Lane, Missing};
-
-/// How far a proxy has come in one lane.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Progress {
-    /// `None` until the proxy is known to serve.
-    has: Option<Position>,
-    /// A copy of the oldest missing change, because the log is bounded.
-    oldest: Option<Missing>,
-}
-
-impl Progress {
-    pub(super) fn acknowledged(&mut self, position: Position) {
-        self.has = self.has.max(Some(position));
-        self.oldest.take_if(|oldest| oldest.position <= position);
-    }
-}
 
 impl Agent {
     /// Returns whether the agent connected without a configuration and has not completed its initial sync.

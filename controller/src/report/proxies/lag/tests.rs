@@ -6,6 +6,7 @@ use proxy_api::Digest;
 use push::Version;
 use push::fleet::Published;
 use push::server_session::Role;
+use push::server_session::measure::Position;
 
 use super::*;
 use crate::report::proxies::change_log::KEPT_CHANGES;
@@ -209,7 +210,7 @@ fn a_proxy_that_starts_after_a_change_does_not_lack_it() {
 }
 
 #[test]
-fn a_proxy_with_a_new_volume_starts_anew() {
+fn a_proxy_with_a_new_volume_counts_as_starting() {
     let mut leader = Replica::leader();
     leader.disconnect();
     leader.change(Lane::Members, 1);
