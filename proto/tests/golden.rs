@@ -80,8 +80,8 @@ fn the_encoding_is_stable() {
     });
     let host = HostTraffic { name: "h".to_owned(), seen: 3, failed: 1, namespace: "n".to_owned() };
     let traffic = Some(Traffic { hosts: vec![host], statuses: vec![StatusCount { status: 403, requests: 2 }] });
-    let query = proto::v1::ViewQuery { collection: 3, body: Bytes::from_static(b"q"), repeat: true };
-    let report = proto::v1::ViewReport { collection: 3, body: Bytes::from_static(b"r") };
+    let query = ViewQuery { collection: 3, body: Bytes::from_static(b"q"), repeat: true };
+    let report = ViewReport { collection: 3, body: Bytes::from_static(b"r") };
     let down = |message| hex(&ControllerMessage { message: Some(message), ..Default::default() }.encode_to_vec());
     let up = |message| hex(&AgentMessage { message: Some(message), ..Default::default() }.encode_to_vec());
     let seen = [

@@ -63,6 +63,23 @@ fn without_faults_every_change_arrives_and_no_stream_is_closed() {
 }
 
 #[test]
+fn traffic_views_close_no_stream_and_keep_no_change_from_arriving() {
+    for seed in 0..20 {
+        let mut model = Model::new(seed, 3, Faults { cut: 200, failover: 300, ..Faults::default() });
+        model.reports = Some(0);
+        for _ in 0..20 {
+            model.publish_something(30, 40);
+            (0..20).for_each(|_| model.turn());
+        }
+        model.settle(2_000).unwrap_or_else(|difference| panic!("seed {seed}: {difference}"));
+        assert!(model.reports > Some(0), "seed {seed}");
+        for node in &model.nodes {
+            assert_eq!(node.closes, [], "seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn large_bodies_span_chunks() {
     let mut model = Model::new(7, 2, Faults::default());
     for _ in 0..6 {

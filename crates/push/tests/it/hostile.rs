@@ -106,7 +106,7 @@ fn up() -> impl Strategy<Value = Up> {
                 applying: member_seq % 3 == 0,
             })
         }),
-        (number(), bytes()).prop_map(|(collection, body)| Up::ViewReport(push::ViewReport { collection, body })),
+        (number(), bytes()).prop_map(|(collection, body)| Up::ViewReport(ViewReport { collection, body })),
         bytes().prop_map(|bucket_digests| Up::MemberBuckets(MemberBuckets { bucket_digests })),
         (prop::collection::vec((text(), digest()), 0..4), any::<bool>()).prop_map(|(sets, last)| {
             let sets = sets.into_iter().map(|(name, digest)| MemberSet { name, digest }).collect();
@@ -176,7 +176,7 @@ fn down() -> impl Strategy<Value = Down> {
                 api_server_unavailable,
             })
         }),
-        (number(), bytes(), any::<bool>()).prop_map(|(collection, body, repeat)| Down::ViewQuery(push::ViewQuery {
+        (number(), bytes(), any::<bool>()).prop_map(|(collection, body, repeat)| Down::ViewQuery(ViewQuery {
             collection,
             body,
             repeat

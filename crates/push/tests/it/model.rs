@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use proto::v1::{AgentMessage, ControllerMessage};
+use proto::v1::{AgentMessage, ControllerMessage, ViewQuery, ViewReport, agent_message};
 use proxy_api::digest::{leaf, members};
 use proxy_api::members::MemberSet;
 use proxy_api::packed::Digests;
@@ -143,6 +143,8 @@ pub struct Model {
     pub secrets: BTreeMap<Digest, Secret>,
     pub sets: BTreeMap<Arc<str>, Arc<[Arc<str>]>>,
     pub messages: u64,
+    /// The number of accepted reports. If it is set, idle sessions send queries for traffic views.
+    pub reports: Option<u64>,
 }
 
 pub fn body(rng: &mut Rng, size: u64) -> Bytes {
@@ -170,6 +172,7 @@ impl Model {
             secrets: BTreeMap::new(),
             sets: BTreeMap::new(),
             messages: 0,
+            reports: None,
         }
     }
 
@@ -261,7 +264,7 @@ impl Model {
     }
 
     fn turn_node(&mut self, at: usize) {
-        let Model { now, rng, fleet, nodes, faults, messages, .. } = self;
+        let Model { now, rng, fleet, nodes, faults, messages, reports, .. } = self;
         let (now, faults) = (*now, *faults);
         let node = &mut nodes[at];
         let Some(stream) = &mut node.stream else {
@@ -282,9 +285,10 @@ impl Model {
             node.reconnect_at = now + rng.below(200);
             return;
         }
+        let query = (reports.is_some() && rng.one_in(4)).then(ViewQuery::default);
         // The controller writes when the link has room.
         if stream.down.len() < 4 + rng.below(8) as usize
-            && let Some(message) = stream.server.poll(now, fleet)
+            && let Some(message) = stream.server.poll(now, fleet).or_else(|| stream.server.send_query(query?))
         {
             *messages += 1;
             let copies = if rng.one_in(faults.lose) { 0 } else { 1 + u64::from(rng.one_in(faults.double)) };
@@ -303,6 +307,9 @@ impl Model {
             node.events.extend(stream.server.step(now, server_session::Input::Received(message), fleet));
         }
         node.events.extend(stream.server.take_events());
+        if let (Some(reports), Some(_)) = (reports, stream.server.take_report()) {
+            *reports += 1;
+        }
         let mut inputs = Vec::new();
         if stream.agent.deadline().is_some_and(|at| now >= at) {
             inputs.push(agent_session::Input::Tick);
@@ -452,7 +459,15 @@ fn work(
             inputs.push(Input::MembersApplied { seq, root: volume.member_tree.root() });
             Some(Next::Inputs(inputs))
         }
-        Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic | Effect::Query(_) => None,
+        Effect::Welcomed { .. } | Effect::LeaderUnsure | Effect::SampleTraffic => None,
+        Effect::Query(query) => {
+            let report = ViewReport { collection: query.collection, body: query.body };
+            up.push_back(AgentMessage {
+                message: Some(agent_message::Message::ViewReport(report)),
+                ..Default::default()
+            });
+            None
+        }
         Effect::Close(close) => {
             closes.push(close);
             Some(Next::Dead)
