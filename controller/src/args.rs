@@ -129,6 +129,10 @@ pub struct ReplicaArgs {
     /// oldest claim. Replicas also share their quarantined objects through it.
     #[arg(long, value_name = "NAMESPACE/NAME")]
     pub claims_configmap: Option<Named>,
+    /// The Secret in which the leader stores the history of changes. It is created if missing. Without it, the history
+    /// begins when a replica starts.
+    #[arg(long, value_name = "NAMESPACE/NAME")]
+    pub history_secret: Option<Named>,
     /// The validity of a generated CA.
     #[arg(long, value_name = "TIME", default_value = "8760h", requires = "ca_secret", value_parser = lifetime)]
     pub ca_lifetime: Duration,

@@ -81,7 +81,11 @@ rules:
   resources: [secrets]
   resourceNames: [ca]
   verbs: [get, update]
-- apiGroups: [""] # --ca-secret: creates the Secret at the first start
+- apiGroups: [""] # --history-secret
+  resources: [secrets]
+  resourceNames: [history]
+  verbs: [get, update]
+- apiGroups: [""] # creates both Secrets
   resources: [secrets]
   verbs: [create]
 - apiGroups: [""] # --ca-configmap, also in each other namespace with a ProxyFleet, and --claims-configmap

@@ -315,7 +315,12 @@ rules:
   resources: [secrets]
   resourceNames: [scalws-ca]
   verbs: [get, update]
-# Creates the CA Secret at the first start. RBAC cannot restrict create by resourceNames.
+# The history of changes.
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [scalws-history]
+  verbs: [get, update]
+# Creates both Secrets. RBAC cannot restrict create by resourceNames.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
@@ -544,6 +549,7 @@ spec:
         - --ca-secret=scalws-system/scalws-ca
         - --ca-configmap=scalws-system/scalws-ca-bundle
         - --claims-configmap=scalws-system/scalws-claims
+        - --history-secret=scalws-system/scalws-history
         - --ca-lifetime=8760h
         - --certificate-lifetime=24h
         - --agent-auth=pod-token

@@ -126,10 +126,11 @@ spec:
       )).join(" ")).filter(keys, keys != "")
   validations:
   # Kubernetes would fill a Secret of type service-account-token with the token of any account in the namespace.
-  - message: the only Secret that the controller may write is its CA
+  - message: the only Secrets that the controller may write are its CA and its history
     expression: >-
       variables.kind != "Secret" || request.namespace == "{{ .Release.Namespace }}" &&
-      variables.name == "{{ include "scalws.name" . }}-ca" && variables.new.type == variables.old.?type.orValue("Opaque")
+      variables.name in ["{{ include "scalws.name" . }}-ca", "{{ include "scalws.name" . }}-history"] &&
+      variables.new.type == variables.old.?type.orValue("Opaque")
   - message: the name must be gw-NAME-HASH and the controlling owner must be a Gateway
     expression: >-
       variables.kind == "Secret" || variables.isBundle ||

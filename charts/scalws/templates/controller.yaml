@@ -39,6 +39,7 @@ spec:
         - --ca-secret={{ .Release.Namespace }}/{{ include "scalws.name" . }}-ca
         - --ca-configmap={{ .Release.Namespace }}/{{ include "scalws.name" . }}-ca-bundle
         - --claims-configmap={{ .Release.Namespace }}/{{ include "scalws.name" . }}-claims
+        - --history-secret={{ .Release.Namespace }}/{{ include "scalws.name" . }}-history
         - --ca-lifetime={{ .Values.controller.caLifetime }}
         - --certificate-lifetime={{ .Values.controller.certificateLifetime }}
         - --agent-auth=pod-token

@@ -161,7 +161,12 @@ rules:
   resources: [secrets]
   resourceNames: [{{ include "scalws.name" . }}-ca]
   verbs: [get, update]
-# Creates the CA Secret at the first start. RBAC cannot restrict create by resourceNames.
+# The history of changes.
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [{{ include "scalws.name" . }}-history]
+  verbs: [get, update]
+# Creates both Secrets. RBAC cannot restrict create by resourceNames.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]

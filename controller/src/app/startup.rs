@@ -25,6 +25,7 @@ use crate::auth::pod_authenticator::PodAuthenticator;
 use crate::auth::pod_index::PodIndex;
 use crate::auth::{Membership, expected_pods, pod_watch};
 use crate::ca::{self, CaSync, Lifetimes};
+use crate::changes::store::HistoryStore;
 use crate::leader::election::{self, ElectionState, Elector, Lease, Prober, Signals, Term};
 use crate::leader::epoch::{Counter, Epochs};
 use crate::leader::leadership::{self, Leadership};
@@ -279,6 +280,13 @@ async fn campaign<S: Future<Output = anyhow::Result<&'static str>>>(
     let election_ended = spawn_election(args, settings, Arc::clone(&term), unavailable, state, signals, &tasks).await?;
     let report = Arc::clone(&service.publisher.report);
     let own_role = role.clone();
+    let stop = match args.replica.history_secret.clone() {
+        Some(secret) => {
+            let store = HistoryStore::new(args.api_server.connections().await?, secret, Arc::clone(&report));
+            Either::Left(store.run_until(stop, role.subscribe()))
+        }
+        None => Either::Right(stop),
+    };
     let shutdown = async move {
         // These are not spawned, because they must not change the role during the handover.
         let monitors =

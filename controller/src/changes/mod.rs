@@ -1,7 +1,7 @@
 //! Describes what a change does to the configuration, for `scalwsctl history` and `scalwsctl diff` (ADR 0011).
 //!
 //! `summary` compares two configurations, with the help of `routes`. `recorder` applies it to each publication, and
-//! `preview` to a translation that is never published.
+//! `preview` to a translation that is never published. `store` keeps the history across restarts.
 
 mod address_ranges;
 mod fields;
@@ -9,6 +9,8 @@ pub(crate) mod preview;
 pub(crate) mod recorder;
 pub(crate) mod route_list;
 mod routes;
+mod service_ports;
+pub(crate) mod store;
 mod summary;
 
 pub(crate) use fields::changed_fields;

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bytes::Bytes;
 use config::{FragmentName, Kind, ResourceId};
-use status::{ChangeRecord, Effect};
-use translate::{Change, ClusterState, Delta, FleetName, Object, ObjectId, ObjectKind};
+use status::{ChangeRecord, Effect, EffectKind};
+use translate::{Change, ClusterState, Delta, FleetName, NamespacedName, Object, ObjectId, ObjectKind};
 
 use super::fields::changed_fields;
+use super::service_ports::{PortEdit, port_edits};
 use super::summary::summarize;
 use crate::fleets::{Fleets, convert};
 use crate::report::history::{Entry, parse_object};
 use crate::report::{Report, StatusView};
+use crate::source::Write;
 use crate::source::cluster::Stored;
 
 /// The effects of a step that changes more resources of a fleet are not described.
@@ -29,19 +31,16 @@ pub(crate) struct Recorder {
     entries: BTreeMap<ObjectId, Entry>,
     /// The previous bytes of the changed resources, or `None` if there are too many.
     before: BTreeMap<FleetName, Option<BTreeMap<ResourceId, Option<Bytes>>>>,
+    port_edits: BTreeMap<ObjectId, Vec<PortEdit>>,
 }
 
 impl Recorder {
-    /// Notes the changes from a source before they are applied. `managers` has their field managers.
-    pub(crate) fn new(
-        changes: &[Change],
-        cluster: &ClusterState,
-        managers: &mut HashMap<ObjectId, String>,
-    ) -> Recorder {
+    /// Notes the changes from a source before they are applied. `writes` has what the API server said of them.
+    pub(crate) fn new(changes: &[Change], cluster: &ClusterState, writes: &mut HashMap<ObjectId, Write>) -> Recorder {
         let mut recorder = Recorder::default();
         for change in changes {
             let Some(id) = change.object_id().filter(|id| id.kind() != ObjectKind::EndpointSlice) else { continue };
-            let manager = managers.remove(&id).unwrap_or_default();
+            let Write { manager, resource_version } = writes.remove(&id).unwrap_or_default();
             let old = cluster.object(&id);
             let new = if let Change::Put(new) = change { Some(new) } else { None };
             let action = match (old, new) {
@@ -60,6 +59,14 @@ impl Recorder {
                 ..ChangeRecord::default()
             };
             let mut entry = Entry::new(record);
+            entry.revision = match (old, new) {
+                (Some(deleted), None) => deleted.metadata().uid.to_string(),
+                _ => resource_version,
+            };
+            if let (Some(Object::Service(old)), Some(Object::Service(new))) = (old.map(|it| &**it), new.map(|it| &**it))
+            {
+                recorder.port_edits.insert(id.clone(), port_edits(old, new));
+            }
             if id.kind() == ObjectKind::ProxyFleet {
                 entry.fleets.insert(FleetName::new(&id.key().namespace, &id.key().name));
                 entry.is_fleet_wide = true;
@@ -116,6 +123,9 @@ impl Recorder {
             let mut causes = BTreeMap::new();
             for effect in effects {
                 let causes = causes.entry(effect.object.clone()).or_insert_with(|| self.causes(&effect.object));
+                if causes.is_empty() {
+                    self.add_tenancy_effect(&name, &effect);
+                }
                 for cause in causes.iter() {
                     let Some(entry) = self.entries.get_mut(cause) else { continue };
                     if effect.host.is_empty() && entry.record.effects.is_empty() {
@@ -140,9 +150,21 @@ impl Recorder {
                 if id.kind() == ObjectKind::Secret {
                     report.add_kept_certificate_effects(id.key(), &mut entry);
                 }
+                for edit in self.port_edits.get(&id).into_iter().flatten() {
+                    edit.add_effects(report, &mut entry);
+                }
                 report.record_change(entry, status.report.now());
             }
         });
+    }
+
+    /// Attributes to an edited ProxyFleet that a namespace has lost a host. Its tenancy settings apply without a trial.
+    fn add_tenancy_effect(&mut self, fleet: &FleetName, effect: &Effect) {
+        let id = ObjectId::new(ObjectKind::ProxyFleet, NamespacedName::new(&fleet.namespace, &fleet.name));
+        let is_loss = matches!(effect.kind, EffectKind::Conflict | EffectKind::HostRemoved | EffectKind::RouteRemoved);
+        if is_loss && let Some(entry) = self.entries.get_mut(&id) {
+            entry.add(effect);
+        }
     }
 
     fn omit_effects(&mut self, fleet: &FleetName) {

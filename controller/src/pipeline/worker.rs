@@ -37,7 +37,7 @@ use super::safeguards::Safeguards;
 use super::translator::Translator;
 use super::watchdog::Watchdog;
 use crate::deletion_guard::{BrokenFiles, DeletionGuard, SavedCounts};
-use crate::source::{Batch, Seen, Source};
+use crate::source::{Batch, Seen, Source, Write};
 
 /// The state of the pipeline thread.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ struct Pending {
     backlog: FairQueue,
     /// Changes that are not from the source, for the next publication.
     internal: Vec<Change>,
-    field_managers: HashMap<ObjectId, String>,
+    writes: HashMap<ObjectId, Write>,
     /// The findings to clear once no change of their object is waiting.
     resolved_findings: BTreeSet<PathBuf>,
 }

@@ -1,9 +1,12 @@
 //! Keeps the latest changes, and finds out when each was live. Every replica has its own list, so it survives a failover.
 
+pub(crate) mod stored;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use k8s_openapi::jiff::Timestamp;
 use push::Version;
+use serde::{Deserialize, Serialize};
 use status::{ChangeRecord, Effect, EffectKind, namespace_of};
 use translate::{FleetName, NamespacedName, ObjectId, ObjectKind};
 
@@ -20,19 +23,27 @@ const CHECKED_MAX: usize = 64;
 /// A time by the wall clock, and by the report's clock in microseconds.
 pub(crate) type Now = (Timestamp, u64);
 
-/// One change.
-#[derive(Clone, Debug, Default)]
+/// One change. The fields that are serialized are a stored format.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) record: ChangeRecord,
+    /// Identifies the change on every replica: the object's new resourceVersion, or its UID after a deletion. Empty if
+    /// the controller itself made the change.
+    pub(crate) revision: String,
+    #[serde(skip)]
     pub(crate) fleets: BTreeSet<FleetName>,
     /// Whether it may concern every host of its fleets.
     pub(crate) is_fleet_wide: bool,
     /// Whether it records that the settings of a ProxyFleet were rolled back.
+    #[serde(skip)]
     pub(crate) is_rollback: bool,
     /// The hosts and objects of its effects.
     concerned: BTreeSet<String>,
-    at_us: u64,
+    /// Negative if the change precedes the start of this replica.
+    #[serde(skip)]
+    at_us: i64,
     /// For each fleet, the version and the number of the root that include it. Empty once it is live.
+    #[serde(skip)]
     awaited: Vec<(FleetName, Version, u64)>,
 }
 
@@ -60,6 +71,18 @@ impl Entry {
 
     fn namespace(&self) -> &str {
         namespace_of(&self.record.object)
+    }
+
+    /// Returns what is equal in the entries that two replicas have for one change.
+    fn identity(&self) -> (String, String) {
+        let ChangeRecord { object, action, generation, .. } = &self.record;
+        // A replica that translates a creation together with the next update has another action.
+        let revision = if self.revision.is_empty() { format!("{action} {generation}") } else { self.revision.clone() };
+        (object.clone(), revision)
+    }
+
+    fn age_ms(&self, now_us: u64) -> u64 {
+        now_us.saturating_sub_signed(self.at_us) / 1_000
     }
 }
 
@@ -170,7 +193,7 @@ impl Report {
             }
         }
         entry.record.time = format!("{time:.3}");
-        entry.at_us = now_us;
+        entry.at_us = now_us.cast_signed();
         self.history.insert(entry);
     }
 
@@ -203,7 +226,7 @@ impl Report {
                 shortest_ms = shortest_ms.min(for_ms);
             }
             entry.awaited.clear();
-            entry.record.live_after_ms = Some((now_us.saturating_sub(entry.at_us) / 1_000).saturating_sub(shortest_ms));
+            entry.record.live_after_ms = Some(entry.age_ms(now_us).saturating_sub(shortest_ms));
             true
         });
         live.take(CHECKED_MAX).for_each(drop);
@@ -227,8 +250,7 @@ impl Report {
         let object = query.object.as_deref().and_then(parse_object);
         let fleets: Vec<_> = object.iter().flat_map(|it| self.objects.fleets_of(it)).map(ToString::to_string).collect();
         let entries = self.history.entries.values().rev().filter(|entry| query.matches(entry, &fleets)).take(count);
-        let record =
-            |entry: &Entry| ChangeRecord { age_ms: now_us.saturating_sub(entry.at_us) / 1_000, ..entry.record.clone() };
+        let record = |entry: &Entry| ChangeRecord { age_ms: entry.age_ms(now_us), ..entry.record.clone() };
         let mut records: Vec<_> = entries.map(record).collect();
         records.reverse();
         records

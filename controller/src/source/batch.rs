@@ -24,8 +24,8 @@ pub struct Batch {
     pub stored: Vec<(ObjectId, Option<Arc<Stored>>)>,
     /// Whether the deletions in `observed` are caused by the deletion of their CRD.
     pub is_crd_deleted: bool,
-    /// The field managers that wrote the changes in `observed`.
-    pub managers: Vec<(ObjectId, String)>,
+    /// The writes that caused the changes, except deletions and those of the first list.
+    pub writes: Vec<(ObjectId, Write)>,
     /// When the update arrived, if it was queued.
     pub seen: Option<Seen>,
 }
@@ -41,6 +41,15 @@ impl From<manifests::Update> for Batch {
             listed.map(|manifests::Listing { changes, objects, missing }| Listing { changes, objects, missing });
         Batch { part: Batch::WHOLE_DIRECTORY, observed, listed, findings, ..Batch::default() }
     }
+}
+
+/// A write to an object in the API server.
+#[derive(Debug, Default)]
+pub struct Write {
+    /// The field manager, or empty if it is unknown.
+    pub manager: String,
+    /// The resourceVersion that resulted.
+    pub resource_version: String,
 }
 
 /// The time at which a change was observed.

@@ -8,6 +8,6 @@ mod retention;
 mod stored;
 mod version;
 
-pub use batch::{Batch, Listing, Seen};
+pub use batch::{Batch, Listing, Seen, Write};
 pub use dispatch::Source;
 pub use retention::Retention;

@@ -4,6 +4,7 @@ mod admin_api;
 mod cluster_watch;
 mod election;
 mod fleets;
+mod history;
 mod idle_requests;
 mod process;
 #[cfg(debug_assertions)]

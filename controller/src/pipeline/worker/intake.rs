@@ -29,11 +29,11 @@ impl Worker {
         let now_ms = self.clock.now_ms();
         let mut intake = Intake { immediate: Vec::new(), seen: Seen::at(started), stored: Vec::new() };
 
-        for Batch { part, mut observed, mut listed, findings, stored, is_crd_deleted, managers, seen } in batches {
+        for Batch { part, mut observed, mut listed, findings, stored, is_crd_deleted, writes, seen } in batches {
             intake.stored.extend(stored);
             // The history of changes does not include the initial sync.
             if self.has_published {
-                self.pending.field_managers.extend(managers);
+                self.pending.writes.extend(writes);
             }
 
             if !self.has_published {

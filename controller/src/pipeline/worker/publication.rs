@@ -23,7 +23,7 @@ impl Worker {
 
         // The history shows what was edited, so it gets the changes before the safeguards replace any.
         let edits = if self.has_published { &changes[..] } else { &[] };
-        let mut recorder = Recorder::new(edits, self.translator.cluster(), &mut self.pending.field_managers);
+        let mut recorder = Recorder::new(edits, self.translator.cluster(), &mut self.pending.writes);
         self.safeguards.prepare(self.clock.now_ms(), &mut changes, self.translator.engine());
         changes.append(&mut self.pending.internal);
 
@@ -38,7 +38,7 @@ impl Worker {
     /// Returns the objects whose data the source has read again as a result.
     fn translate(&mut self, changes: Vec<Change>, seen: Seen, recorder: &mut Recorder) -> Option<Batch> {
         let is_initial_sync = !self.has_published;
-        // Push lag is meaningless for the initial sync and on a follower.
+        // The initial sync is no change, and a follower pushes nothing. Its report keeps the times for a failover.
         let is_timed = !is_initial_sync && self.publisher.report.read(Report::leads);
         if is_initial_sync {
             self.has_published = true;

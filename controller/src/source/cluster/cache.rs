@@ -129,10 +129,19 @@ pub struct Cache<T: Watched = Object> {
     written: Option<u32>,
     findings: BTreeMap<NamespacedName, Option<String>>,
     stored: Vec<(NamespacedName, Option<Arc<Stored>>)>,
-    /// The [`Item::writer`] of each entry in `changes`, if they are collected.
-    pub(super) writers: Option<Vec<(NamespacedName, Box<str>, u32)>>,
+    /// The write behind each change, if they are collected.
+    pub(super) writers: Option<Vec<ObservedWrite>>,
     pub(super) retention: Option<Arc<Retention>>,
     pub(super) allowance: Option<Allowance>,
+}
+
+/// The write that has changed a cached object.
+#[derive(Clone, Debug)]
+pub(super) struct ObservedWrite {
+    pub(super) key: NamespacedName,
+    pub(super) version: Version,
+    /// See [`Item::writer`].
+    pub(super) writer: Option<(Box<str>, u32)>,
 }
 
 impl<T: Watched> Cache<T> {
@@ -229,10 +238,8 @@ impl<T: Watched> Cache<T> {
 
         if let Some(change) = self.diff(&key, old.as_ref(), Some(&new)) {
             self.changes.push(change);
-            if let Some(writers) = &mut self.writers
-                && let Some((manager, second)) = writer
-            {
-                writers.push((key.clone(), manager, second));
+            if let Some(writers) = &mut self.writers {
+                writers.push(ObservedWrite { key: key.clone(), version: new.version.clone(), writer });
             }
             // Some writes, such as removing a field, do not update the timestamps.
             if new.written > old.and_then(|old| old.written) {
@@ -379,7 +386,14 @@ impl<T: Watched> Cache<T> {
             changes.extend(self.diff(key, Some(cached), None));
         }
         for (key, cached) in &new {
-            changes.extend(self.diff(key, old.get(key), Some(cached)));
+            let Some(change) = self.diff(key, old.get(key), Some(cached)) else { continue };
+            changes.push(change);
+            // The history omits the first list, which is large.
+            if !old.is_empty()
+                && let Some(writers) = &mut self.writers
+            {
+                writers.push(ObservedWrite { key: key.clone(), version: cached.version.clone(), writer: None });
+            }
         }
 
         // Collecting fills the nodes of the tree, which inserting leaves half empty.

@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::allowance::Allowance;
-use super::cache::reference;
+use super::cache::{ObservedWrite, reference};
 use super::kinds::{KINDS, Kind};
 use super::namespace_gate::NamespaceGate;
 use super::policy_gate::PolicyGate;
@@ -27,7 +27,7 @@ use super::watcher::Watcher;
 use crate::fleets::declared::Declared;
 use crate::source::api_server::Connections;
 use crate::source::retention::Retention;
-use crate::source::{Batch, Listing};
+use crate::source::{Batch, Listing, Write};
 use crate::tasks::Tasks;
 
 /// The finding reason for objects that fail to parse.
@@ -242,16 +242,11 @@ impl Cluster {
         while let Ok(Update { scope, outputs, seen, is_crd_deleted, writers, forbidden, .. }) = self.updates.try_recv()
         {
             self.namespaces.set_forbidden(scope, forbidden);
-            let mut managers = managers(self.watches[scope].kind, writers);
+            let mut writes = writes(self.watches[scope].kind, writers);
             for out in outputs {
                 let Some(out) = self.namespaces.pass(scope, out) else { continue };
                 let Some(batch) = self.batch(scope, out) else { continue };
-                batches.push(Batch {
-                    seen: Some(seen),
-                    is_crd_deleted,
-                    managers: std::mem::take(&mut managers),
-                    ..batch
-                });
+                batches.push(Batch { seen: Some(seen), is_crd_deleted, writes: std::mem::take(&mut writes), ..batch });
             }
         }
 
@@ -338,13 +333,16 @@ impl Cluster {
     }
 }
 
-/// Returns the field managers of recent writes. Some writes, such as removing a field, leave only an older one's time.
-fn managers(kind: &str, writers: Vec<(NamespacedName, Box<str>, u32)>) -> Vec<(ObjectId, String)> {
+/// Names the field manager only of a recent write. Some writes, such as removing a field, leave only an older one's time.
+fn writes(kind: &str, observed: Vec<ObservedWrite>) -> Vec<(ObjectId, Write)> {
+    let Some(kind) = ObjectKind::parse(kind) else { return Vec::new() };
     let is_recent = |second: u32| k8s_openapi::jiff::Timestamp::now().as_second() - i64::from(second) < 30;
-    let recent = writers.into_iter().filter(|(.., second)| is_recent(*second));
-    recent
-        .filter_map(|(key, manager, _)| Some((ObjectId::new(ObjectKind::parse(kind)?, key), manager.into())))
-        .collect()
+    let write = |ObservedWrite { key, version, writer }| {
+        let recent = writer.filter(|(_, second)| is_recent(*second));
+        let manager = recent.map(|(manager, _)| manager.into()).unwrap_or_default();
+        (ObjectId::new(kind, key), Write { manager, resource_version: version.to_string() })
+    };
+    observed.into_iter().map(write).collect()
 }
 
 /// Reports a parse error as if the object were a file.

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::{Sender, WeakSender};
 use tokio::sync::watch;
-use translate::NamespacedName;
 
+use super::cache::ObservedWrite;
 use super::kind_watch::KindWatch;
 use super::types::{Counts, Output, State};
 use crate::source::Seen;
@@ -28,8 +28,8 @@ pub(super) struct Update {
     pub(super) seen: Seen,
     /// Whether the deletions in `outputs` are caused by the deletion of their CRD.
     pub(super) is_crd_deleted: bool,
-    /// The field manager and the Unix time of each change.
-    pub(super) writers: Vec<(NamespacedName, Box<str>, u32)>,
+    /// The write behind each change.
+    pub(super) writers: Vec<ObservedWrite>,
     /// While the watch fails with 403, the latest ticket that was requested before a failure.
     pub(super) forbidden: Option<u64>,
     /// The share of the outputs in the size limit of the queue.

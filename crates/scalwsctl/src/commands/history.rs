@@ -34,7 +34,7 @@ pub(super) async fn run(target: &Target, arguments: &HistoryArguments) -> Result
     let changes = controller.with_retries(async |at| fetch(at, &query).await).await?;
     show(arguments.output, &changes, |wide, paint| {
         if changes.is_empty() {
-            "No such change since the controller started.\n".to_owned()
+            "The history has no such change.\n".to_owned()
         } else {
             render(&changes, wide, paint)
         }

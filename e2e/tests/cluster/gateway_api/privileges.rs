@@ -169,7 +169,7 @@ fn the_controller_cannot_take_over(plane: &ControlPlane, account: &Value) -> Res
         let result = overwrite(plane, &object);
         ensure!(is_denied(&result, if name == "admin" { "the name" } else { "not created by" }), "{name}: {result:?}");
     }
-    for name in ["token", "scalws-ca"] {
+    for name in ["token", "scalws-ca", "scalws-history"] {
         let annotations = json!({ "kubernetes.io/service-account.name": "admin" });
         let metadata = json!({ "name": "NAME", "namespace": "scalws-system", "annotations": annotations });
         let secret = json!({ "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token", "metadata": metadata });
@@ -386,6 +386,9 @@ fn neither_a_gateway_nor_the_controller_can_choose_what_runs() -> Result<()> {
     let claims = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": { "dates": "" } });
     let apply = ["apply", "--server-side", "--filename=-", AS_CONTROLLER];
     plane.kubectl_stdin(&claims.to_string(), &apply).context("the controller cannot store the dates of claims")?;
+    let metadata = json!({ "name": "NAME", "namespace": "scalws-system" });
+    let history = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata });
+    create_copy(&plane, &history, "scalws-history").context("the controller cannot store the history")?;
     for namespace in ["kube-system", "scalws-system"] {
         ensure!(!can_write(&plane, namespace), "the controller can write workloads in {namespace}");
     }
