@@ -133,6 +133,15 @@ impl Pair {
         Ok(Pair { certificate, key: key.serialize_pem() })
     }
 
+    /// Generates a pair for `host` that is valid from January 1 of one year to January 1 of another.
+    pub fn valid_in(host: &str, years: std::ops::Range<i32>) -> Result<Pair> {
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let mut parameters = rcgen::CertificateParams::new(vec![host.to_owned()])?;
+        parameters.not_before = rcgen::date_time_ymd(years.start, 1, 1);
+        parameters.not_after = rcgen::date_time_ymd(years.end, 1, 1);
+        Ok(Pair { certificate: parameters.self_signed(&key)?.pem(), key: key.serialize_pem() })
+    }
+
     /// Returns a TLS Secret manifest with this certificate and `key`, which need not match it.
     pub fn secret(&self, namespace: &str, name: &str, key: &str) -> String {
         let block = |text: &str| text.trim_end().lines().map(|line| format!("    {line}\n")).collect::<String>();

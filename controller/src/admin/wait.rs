@@ -122,7 +122,7 @@ pub(super) async fn wait(
     }
 }
 
-/// Waits until the selected hosts have certificates, and returns those that still lack one. The caller
+/// Waits until the selected hosts have valid certificates, and returns those that still lack one. The caller
 /// reports whatever else ends the wait.
 async fn missing_certificates(
     status: &StatusView,
@@ -153,7 +153,11 @@ fn without_certificate(status: &StatusView, request: &WaitRequest) -> Vec<Laggin
         return of_acme;
     }
     let of_secrets = status.objects_in(request.namespace.as_deref(), |report, object| {
-        let why = is_selected(request, object).then(|| report.missing_certificate(object))??;
+        if !is_selected(request, object) {
+            return None;
+        }
+        let why =
+            report.missing_certificate(object).or_else(|| report.certificate_out_of_date(object, &status.fleets))?;
         Some(Lagging { agent: object.to_string(), why, reason: None })
     });
     of_secrets.flatten().take(MAX_LISTED).collect()

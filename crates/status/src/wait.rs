@@ -28,7 +28,7 @@ pub struct WaitRequest {
     /// Also wait for proxies that are neither connected nor ready, such as pods that are starting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
-    /// Also wait until every selected host has its certificate, from ACME or in a Secret.
+    /// Also wait until every selected host has a certificate that is valid now, from ACME or in a Secret.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub certificates: bool,
     /// The timeout in milliseconds.

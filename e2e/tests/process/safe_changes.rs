@@ -221,6 +221,63 @@ fn an_overwritten_certificate_is_served_until_its_secret_is_deleted() -> Result<
 }
 
 #[test]
+fn wait_fails_for_a_certificate_outside_its_validity_period_until_it_is_renewed() -> Result<()> {
+    let gateway = "{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: gate, namespace: shop}, \
+        spec: {gatewayClassName: scalws, listeners: [{name: web, port: 443, protocol: HTTPS, hostname: b.secure.test, \
+        tls: {certificateRefs: [{name: secure}]}}]}}";
+    let fixture = Fixture::start(1)?;
+    let issue = |years| {
+        let pair = Pair::valid_in("*.secure.test", years)?;
+        fixture.shop.write("secret.yaml", &pair.secret("shop", "secure", &pair.key))
+    };
+    fixture.shop.write("secure.yaml", &ingress_tls("shop", "secure", "a.secure.test", "web", 80, "secure"))?;
+    fixture.shop.write("gateway.yaml", gateway)?;
+
+    for (years, problem) in [(2000..2001, "expired at 2001-01-01"), (2200..2201, "is not valid before 2200-01-01")] {
+        issue(years)?;
+        fixture.up.wait()?;
+        let [of_ingress, of_gateway] = ["a", "b"].map(|it| format!("{it}.secure.test in Secret shop/secure {problem}"));
+        fixture.ctl("wait -n shop --certificates --timeout 1s", 1, &[&of_ingress, &of_gateway])?;
+        fixture.ctl("wait -n blog --certificates", 0, &[])?;
+    }
+
+    let line = format!("wait -n shop --certificates --state {}", fixture.shop.state().display());
+    let mut waiting = fixture.operator.command(&line)?.spawn()?;
+    issue(2000..2200)?;
+    ensure!(waiting.wait()?.success(), "the wait fails after the renewal");
+    Ok(())
+}
+
+#[test]
+fn history_lists_a_changed_target_port_and_a_moved_host_but_no_changed_endpoints() -> Result<()> {
+    let service = |ports: &str| {
+        format!(
+            "{{apiVersion: v1, kind: Service, metadata: {{name: own, namespace: shop}}, spec: {{ports: [{ports}]}}}}"
+        )
+    };
+    let fixture = Fixture::start(1)?;
+    fixture.shop.write("own.yaml", &ingress("shop", "own", "own.test", "own", 80))?;
+    for ports in ["{port: 80}", "{port: 80, targetPort: http}", "{port: 81, targetPort: http}"] {
+        fixture.shop.write("service.yaml", &service(ports))?;
+        fixture.up.wait()?;
+    }
+    for line in ["history ingress/own -n shop", "history --host own.test"] {
+        let output = fixture.ctl(line, 0, &[r#"shop/own:80: targetPort is "http" instead of 80"#])?;
+        ensure!(output.matches("Service/shop/own updated").count() == 2, "{output}");
+    }
+
+    fixture.shop.write("shop/assets.yaml", &fixture.shop.read("shop/assets.yaml")?.replace(": true", ": false"))?;
+    fixture.shop.write("claim.yaml", &ingress("blog", "claim", "own.test", "blog", 80))?;
+    fixture.up.wait()?;
+    let assignment = json!({"tenancy": {"domains": [{"host": "own.test", "namespaces": ["blog"]}]}});
+    fixture.shop.write("fleet.yaml", &fleet(assignment))?;
+    fixture.up.wait()?;
+    let output = fixture.ctl("history", 0, &["own.test belongs to namespace blog instead of shop"])?;
+    ensure!(!output.contains("assets"), "{output}");
+    Ok(())
+}
+
+#[test]
 fn diff_predicts_an_edit_and_why_and_history_name_it_without_its_secrets() -> Result<()> {
     let annotated = |text: &str, annotation: &str| {
         text.replace("shop}", &format!("shop, annotations: {{nginx.ingress.kubernetes.io/{annotation}}}}}"))

@@ -107,6 +107,13 @@ impl AcmeHosts {
         self.hosts.values().filter(|host| host.progress.as_ref().is_some_and(&which)).count() as u64
     }
 
+    /// Returns the namespace of each host whose renewal is failing, once for each namespace that asks for the host.
+    pub(in crate::report) fn failing_renewals(&self) -> impl Iterator<Item = &str> {
+        let is_failing = |host: &&Host| host.progress.as_ref().is_some_and(|progress| progress.is_renewal_failing);
+        let failing = self.hosts.values().filter(is_failing);
+        failing.flat_map(|host| BTreeSet::from_iter(host.requests.keys().map(|object| &*object.key().namespace)))
+    }
+
     /// Returns the hosts that a selected object asks for and that have no certificate yet.
     pub(crate) fn without_certificate(&self, is_selected: impl Fn(&ObjectId) -> bool) -> impl Iterator<Item = Lagging> {
         self.hosts.values().filter_map(move |host| {

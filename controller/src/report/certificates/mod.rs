@@ -1,6 +1,7 @@
 //! Tracks the expiry of served certificates, which affects status but never the pushed configuration.
 
 pub(crate) mod acme;
+mod out_of_date;
 pub(crate) mod revocation_lists;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,11 @@ impl Validity {
         let State::Live(Body::Certificate(body)) = loaded.state else { return None };
         body.leaf().ok().map(|leaf| Validity { not_before: leaf.not_before, not_after: leaf.not_after })
     }
+}
+
+fn format_date(unix_time: i64) -> String {
+    // The "no expiration" date (RFC 5280 section 4.1.2.5) is one day beyond `Timestamp::MAX`.
+    format!("{:.0}", Timestamp::from_second(unix_time).unwrap_or(Timestamp::MAX))
 }
 
 /// Returns the certificates that a delta puts (`Some`) or removes (`None`).
@@ -117,8 +123,7 @@ impl Report {
         let resources = self.objects.drafts.get(object).into_iter().flat_map(|draft| &draft.resources);
         resources.filter(|(_, id)| id.kind == Kind::Certificate).filter_map(|key| {
             let dates = *self.certificates.dates.get(key)?;
-            // The "no expiration" date (RFC 5280 section 4.1.2.5) is one day beyond `Timestamp::MAX`.
-            let not_after = format!("{:.0}", Timestamp::from_second(dates.not_after).unwrap_or(Timestamp::MAX));
+            let not_after = format_date(dates.not_after);
             Some(CertificateStatus { not_after, secret: key.1.name.to_string(), state: self.certificates.state(dates) })
         })
     }
@@ -189,6 +194,14 @@ impl Report {
     /// Counts the certificates in a state.
     pub(super) fn count_certificates(&self, state: Expiry) -> usize {
         self.certificates.dates.values().filter(|dates| self.certificates.state(**dates) == state).count()
+    }
+
+    /// Returns the state of each certificate, once for each fleet, with the namespace of its Secret.
+    pub(super) fn certificate_states(&self) -> impl Iterator<Item = (&str, Expiry)> {
+        self.certificates.dates.iter().map(|((_, id), dates)| {
+            let namespace = id.name.as_str().split('/').next().unwrap_or_default();
+            (namespace, self.certificates.state(*dates))
+        })
     }
 
     /// Returns up to `count` certificates on each side of now, so that long-expired ones cannot crowd out the next to

@@ -5,7 +5,6 @@ use std::sync::atomic::AtomicU64;
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use push::grpc::server;
 use status::{AgentState, Expiry, FleetStatus};
 use translate::{ObjectId, ObjectKind, Served};
 
@@ -65,6 +64,8 @@ struct Gauges {
     last_change: Series<Gauge, 1>,
     takeovers: Series<Gauge, 1>,
     certificates: Series<Count, 1>,
+    namespace_certificates: Series<Count, 2>,
+    failing_renewals: Series<Count, 1>,
     certificate_expiries: Series<Gauge, 2>,
     namespace_expiries: Series<Gauge, 1>,
 }
@@ -74,7 +75,7 @@ impl Gauges {
         let new = Count::default;
         Gauges {
             oldest: registry.series("oldest_unacknowledged_seconds", ["fleet", "lane"], "Age of the oldest \
-                 publication that a connected agent has not acknowledged; 0 if there is none. Leader only", Gauge::default),
+                 change that a connected agent or a ready pod has not acknowledged; 0 if there is none. Leader only", Gauge::default),
             agents: registry.series("agents", ["fleet", "state"], &format!("Agents by state: `{}`. Leader only", AgentState::ALL.map(AgentState::as_str).join("`, `")), new),
             stuck: registry.series("agent_stuck", ["fleet", "agent", "node", "state"], &format!("1 for an agent that is not current; at most {MAX_NAMED_AGENTS} per fleet. Leader only"), new),
             leader: registry.add("leader", &[], "1 while this replica is the leader. If the sum over all replicas \
@@ -98,6 +99,8 @@ impl Gauges {
             last_change: registry.series("last_change_timestamp_seconds", ["kind"], "Unix time of the latest entry in `scalwsctl history` for a kind of object", Gauge::default),
             certificates: registry.series("tls_certificates", ["state"], "Certificates from Secrets in use, once for \
                  each fleet, by state: `valid`, `expiring`, `expired`", new),
+            namespace_certificates: registry.series("namespace_tls_certificates", ["object_namespace", "state"], "Like `tls_certificates`, by the namespace of the Secret", new),
+            failing_renewals: registry.series("namespace_failing_renewals", ["object_namespace"], "Like `acme_failing_renewals`, for each namespace that asks for such a certificate. Leader only", new),
             namespace_expiries: registry.series("namespace_certificate_expiration_timestamp_seconds", ["object_namespace"], "Unix time at which the first certificate expires that the objects of a namespace are served with", Gauge::default),
             certificate_expiries: registry.series("tls_certificate_expiration_timestamp_seconds", ["fleet", "secret"], &format!("Unix time at which a served certificate expires, for the {MAX_EXPIRY_SERIES} that expire next and the {MAX_EXPIRY_SERIES} that expired last"), Gauge::default),
         }
@@ -190,8 +193,8 @@ impl Gauges {
                     self.serving
                         .of([&label])
                         .set(fleet.agents.values().filter(|agent| agent.is_serving()).count() as u64);
-                    self.changes.of([&label, "on_time"]).inc_by(fleet.timeliness.on_time);
-                    self.changes.of([&label, "late"]).inc_by(fleet.timeliness.late);
+                    self.changes.of([&label, "on_time"]).inc_by(fleet.lag.timeliness.on_time);
+                    self.changes.of([&label, "late"]).inc_by(fleet.lag.timeliness.late);
                 }
             }
         });
@@ -202,7 +205,15 @@ impl Gauges {
             self.certificates.of([state.as_str()]).set(report.read(|report| report.count_certificates(state)) as u64);
         }
         self.namespace_expiries.clear();
+        self.namespace_certificates.clear();
+        self.failing_renewals.clear();
         report.read(|report| {
+            for (namespace, state) in report.certificate_states() {
+                self.namespace_certificates.of([namespace, state.as_str()]).inc();
+            }
+            for namespace in report.acme().failing_renewals() {
+                self.failing_renewals.of([namespace]).inc();
+            }
             for (namespace, end) in report.first_expiries() {
                 self.namespace_expiries.of([namespace]).set(end);
             }
@@ -216,15 +227,13 @@ impl Gauges {
     fn update_agents(&self, report: &SharedReport) {
         let now = report.now_us();
         report.read(|report| report.fleet_statuses(now)).iter().for_each(|fleet| self.count(fleet));
-        for (lane, on_the_wire) in
-            [(Lane::Configuration, server::Lane::Configuration), (Lane::Members, server::Lane::Members)]
-        {
+        for lane in Lane::ALL {
             let ages: Vec<_> = report.read(|report| {
                 report
                     .proxies()
                     .fleets()
                     .iter()
-                    .map(|(name, fleet)| (name.to_string(), fleet.oldest_unacknowledged_us(on_the_wire, now)))
+                    .map(|(name, fleet)| (name.to_string(), fleet.oldest_unacknowledged_us(lane, now)))
                     .collect()
             });
             for (fleet, age_us) in ages {

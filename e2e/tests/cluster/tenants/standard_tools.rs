@@ -89,6 +89,9 @@ pub(super) fn kubectl_waits_for_exactly_one_generation(fixture: &Fixture) -> Res
     let ingress = e2e::shop::ingress_tls("shop", "tls", "tls.example.com", "web", 80, "tls").replace("nginx", "scalws");
     shop.apply(&ingress)?;
     shop.cli.run("wait ingress/tls --certificates --timeout 3s", 1, &["Secret shop/tls"])?;
+    let expired = e2e::shop::Pair::valid_in("tls.example.com", 2000..2001)?;
+    shop.apply(&expired.secret("shop", "tls", &expired.key))?;
+    shop.cli.run("wait ingress/tls --certificates --timeout 3s", 1, &["Secret shop/tls expired at 2001-01-01"])?;
     shop.apply(&tls_secret("shop", "tls", "tls.example.com")?.1)?;
     shop.cli.run("wait ingress/tls --certificates --strict --timeout 3m", 0, &[]).map(drop)
 }
