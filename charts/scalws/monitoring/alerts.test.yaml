@@ -275,39 +275,45 @@ tests:
       exp_annotations:
         runbook_url: docs/reference/alerts.md#scalwsproxyerrors
         summary: Fleet a/b fails 10% of requests with 5xx.
-        description: This includes backend errors. The access log names the hosts.
+        description: This includes backend errors, except those of the namespace with the most. Run `scalwsctl check`.
   - {alertname: ScalwsProxyErrors, eval_time: 22m, exp_alerts: []}
-- name: the certificate of a host is renewed late
+- name: each namespace that renews a certificate late has its own alert
   interval: 1m
   input_series:
-  - {series: 'scalws_controller_tls_certificates{state="valid"}', values: 3x7}
-  - {series: 'scalws_controller_tls_certificates{state="expiring"}', values: 1x5 0}
+  - {series: 'scalws_controller_namespace_tls_certificates{object_namespace="wiki",state="valid"}', values: 3x7}
+  - {series: 'scalws_controller_namespace_tls_certificates{object_namespace="blog",state="expiring"}', values: 1x5 0}
+  - {series: 'scalws_controller_namespace_tls_certificates{object_namespace="shop",state="expiring"}', values: 1x5 0}
   alert_rule_test:
   - {alertname: ScalwsHostCertificateExpiring, eval_time: 4m, exp_alerts: []}
   - alertname: ScalwsHostCertificateExpiring
     eval_time: 5m
     exp_alerts:
-    - exp_labels: {severity: warning, state: expiring}
+    - exp_labels: {severity: warning, object_namespace: blog, state: expiring}
       exp_annotations:
         runbook_url: docs/reference/alerts.md#scalwshostcertificateexpiring
-        summary: Hosts are served with expiring certificates.
-        description: Renew them. `scalwsctl status` names the Secrets.
+        summary: Namespace blog has expiring certificates in use.
+        description: Renew them. `scalwsctl why` on an Ingress or Gateway names its Secrets.
+    - exp_labels: {severity: warning, object_namespace: shop, state: expiring}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwshostcertificateexpiring
+        summary: Namespace shop has expiring certificates in use.
+        description: Renew them. `scalwsctl why` on an Ingress or Gateway names its Secrets.
   - {alertname: ScalwsHostCertificateExpiring, eval_time: 6m, exp_alerts: []}
 - name: renewals keep failing, also across a failover
   interval: 1m
   input_series:
-  - {series: 'scalws_controller_acme_failing_renewals{pod="a"}', values: 2x30 0x40}
-  - {series: 'scalws_controller_acme_failing_renewals{pod="b"}', values: 0x30 2x30 0x9}
+  - {series: 'scalws_controller_namespace_failing_renewals{pod="a",object_namespace="shop"}', values: 2x30 0x40}
+  - {series: 'scalws_controller_namespace_failing_renewals{pod="b",object_namespace="shop"}', values: 0x30 2x30 0x9}
   alert_rule_test:
   - {alertname: ScalwsRenewalFailing, eval_time: 59m, exp_alerts: []}
   - alertname: ScalwsRenewalFailing
     eval_time: 60m
     exp_alerts:
-    - exp_labels: {severity: warning}
+    - exp_labels: {severity: warning, object_namespace: shop}
       exp_annotations:
         runbook_url: docs/reference/alerts.md#scalwsrenewalfailing
-        summary: ACME renewal is failing for 2 host(s).
-        description: Their current certificates are served until they expire. Run `scalwsctl status`.
+        summary: ACME renewal is failing for 2 host(s) of namespace shop.
+        description: Their current certificates are served until they expire. Run `scalwsctl why` on the Ingress or Gateway.
   - {alertname: ScalwsRenewalFailing, eval_time: 62m, exp_alerts: []}
 - name: endpoints stay stale, and a failover does not fire
   interval: 1m
@@ -341,8 +347,8 @@ tests:
     - exp_labels: {severity: warning, fleet: a/b, route_kind: Ingress, route_namespace: shop, route_name: small}
       exp_annotations:
         runbook_url: docs/reference/alerts.md#scalwsrouteerrors
-        summary: Ingress shop/small fails 100% of requests with 5xx.
-        description: This includes backend errors. Run `scalwsctl why` on it.
+        summary: Ingress shop/small fails 100% of requests.
+        description: This includes backend and gRPC errors. Run `scalwsctl why` on it.
   - {alertname: ScalwsRouteErrors, eval_time: 22m, exp_alerts: []}
 - name: an object stays refused across a controller restart; one that is fixed at once does not fire
   interval: 1m
@@ -426,21 +432,6 @@ tests:
         summary: Fleet a/b refuses work (regex_budget).
         description: Look for a stuck backend or a heavy client, or add proxies.
   - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
-- name: refusals for retry_budget
-  interval: 1m
-  input_series:
-  - {series: 'scalwsd_upstream_retries_refused_total{fleet="a/b"}', values: 0+60x15 900x9}
-  alert_rule_test:
-  - {alertname: ScalwsProxyOverloaded, eval_time: 9m, exp_alerts: []}
-  - alertname: ScalwsProxyOverloaded
-    eval_time: 12m
-    exp_alerts:
-    - exp_labels: {severity: warning, fleet: a/b, reason: retry_budget}
-      exp_annotations:
-        runbook_url: docs/reference/alerts.md#scalwsproxyoverloaded
-        summary: Fleet a/b refuses work (retry_budget).
-        description: Look for a stuck backend or a heavy client, or add proxies.
-  - {alertname: ScalwsProxyOverloaded, eval_time: 22m, exp_alerts: []}
 - name: a fleet without proxies pages, unless it has no routes or belongs to a Gateway
   interval: 1m
   input_series:
@@ -460,7 +451,7 @@ tests:
         runbook_url: docs/reference/alerts.md#scalwsfleetdown
         summary: Fleet a/b has routes and no proxy that serves them.
         description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
-    - exp_labels: {severity: warning, fleet: a/gateway_web_1}
+    - exp_labels: {severity: warning, fleet: a/gateway_web_1, object_namespace: a}
       exp_annotations:
         runbook_url: docs/reference/alerts.md#scalwsfleetdown
         summary: Fleet a/gateway_web_1 has routes and no proxy that serves them.
@@ -527,7 +518,7 @@ tests:
       exp_annotations:
         runbook_url: docs/reference/alerts.md#scalwsrequestsburnfast
         summary: The proxies of fleet a/b failed over 1.44% of requests in the last hour.
-        description: The most frequent reason code is overloaded. Run `scalwsctl status`.
+        description: They are short of memory or file descriptors. Add proxies or memory.
   - {alertname: ScalwsRequestsBurnFast, eval_time: 28m, exp_alerts: []}
   - {alertname: ScalwsRequestsBurnSlow, eval_time: 10m, exp_alerts: []}
   - alertname: ScalwsRequestsBurnSlow
@@ -537,7 +528,7 @@ tests:
       exp_annotations:
         runbook_url: docs/reference/alerts.md#scalwsrequestsburnslow
         summary: The proxies of fleet a/b failed over 0.6% of requests in the last six hours.
-        description: The most frequent reason code is overloaded. Run `scalwsctl status`.
+        description: They are short of memory or file descriptors. Add proxies or memory.
   - {alertname: ScalwsRequestsBurnSlow, eval_time: 55m, exp_alerts: []}
   promql_expr_test:
   - {expr: 'round(fleet:scalws_failed_requests:ratio_rate5m{fleet="a/b"}, 0.125)', eval_time: 15m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.25}]}
@@ -639,3 +630,151 @@ tests:
         summary: Fleet a/b counts fleet-wide rate limits per proxy.
         description: Its rate limit store is slow, down or not configured. Read the log of a proxy.
   - {alertname: ScalwsRateLimitStoreUnavailable, eval_time: 28m, exp_alerts: []}
+- name: a refused Ingress with a tenth of the traffic alerts only its team
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+540x30}
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="5xx"}', values: 0+60x30}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="health_check"}', values: 0x30}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="not_live"}', values: 0+60x30}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="200"}', values: 0+540x30}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="blog",route_name="web",code="503"}', values: 0+60x30}
+  alert_rule_test:
+  - {alertname: ScalwsRequestsBurnFast, eval_time: 25m, exp_alerts: []}
+  - {alertname: ScalwsRequestsBurnSlow, eval_time: 25m, exp_alerts: []}
+  - {alertname: ScalwsRequestsFailing, eval_time: 25m, exp_alerts: []}
+  - {alertname: ScalwsBackendsUnreachable, eval_time: 25m, exp_alerts: []}
+  - {alertname: ScalwsProxyErrors, eval_time: 25m, exp_alerts: []}
+  - {alertname: ScalwsProxyOverloaded, eval_time: 25m, exp_alerts: []}
+  - alertname: ScalwsRouteErrors
+    eval_time: 25m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, route_kind: Ingress, route_namespace: blog, route_name: web}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsrouteerrors
+        summary: Ingress blog/web fails 100% of requests.
+        description: This includes backend and gRPC errors. Run `scalwsctl why` on it.
+- name: a team with 95% of the traffic loses its backend, and the fleet is not at fault
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+1200x30 36060+60x14}
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="5xx"}', values: 0x30 1140+1140x14}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="health_check"}', values: 0x45}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="upstream_connect"}', values: 0x30 1140+1140x14}
+  - {series: 'scalwsd_upstream_retries_refused_total{fleet="a/b"}', values: 0x30 900+900x14}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="200"}', values: 0+1140x30 34200x14}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="502"}', values: 0x30 1140+1140x14}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="blog",route_name="web",backend="blog/web",code="200"}', values: 0+60x45}
+  alert_rule_test:
+  - {alertname: ScalwsRequestsBurnFast, eval_time: 44m, exp_alerts: []}
+  - {alertname: ScalwsRequestsBurnSlow, eval_time: 44m, exp_alerts: []}
+  - {alertname: ScalwsRequestsFailing, eval_time: 44m, exp_alerts: []}
+  - {alertname: ScalwsBackendsUnreachable, eval_time: 44m, exp_alerts: []}
+  - {alertname: ScalwsProxyErrors, eval_time: 44m, exp_alerts: []}
+  - {alertname: ScalwsProxyOverloaded, eval_time: 44m, exp_alerts: []}
+  - alertname: ScalwsRouteErrors
+    eval_time: 44m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, route_kind: Ingress, route_namespace: shop, route_name: web}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsrouteerrors
+        summary: Ingress shop/web fails 100% of requests.
+        description: This includes backend and gRPC errors. Run `scalwsctl why` on it.
+  promql_expr_test:
+  - {expr: 'round(fleet:scalws_served_namespaces:ratio_rate2m{fleet="a/b"}, 0.125)', eval_time: 40m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.5}]}
+- name: every team loses its backends, although the proxies still redirect
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+1200x30 36000x14}
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="3xx"}', values: 0+30x45}
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="5xx"}', values: 0x30 1200+1200x14}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="health_check"}', values: 0x45}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="upstream_connect"}', values: 0x30 1200+1200x14}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="200"}', values: 0+600x30 18000x14}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="502"}', values: 0x30 600+600x14}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="blog",route_name="web",backend="blog/web",code="200"}', values: 0+600x30 18000x14}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="blog",route_name="web",backend="blog/web",code="502"}', values: 0x30 600+600x14}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="wiki",route_name="web",code="308"}', values: 0+15x45}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="news",route_name="web",code="308"}', values: 0+15x45}
+  alert_rule_test:
+  - alertname: ScalwsRequestsFailing
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsrequestsfailing
+        summary: Almost all requests to fleet a/b get 4xx or 5xx.
+        description: The most frequent reason code is upstream_connect. Run `scalwsctl history`.
+  - alertname: ScalwsProxyErrors
+    eval_time: 44m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsproxyerrors
+        summary: Fleet a/b fails 48.78% of requests with 5xx.
+        description: This includes backend errors, except those of the namespace with the most. Run `scalwsctl check`.
+- name: one proxy reaches no backend; one that fails for a single team or still serves a third does not fire
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="502"}', values: 0+60x10 600x5}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="blog",route_name="web",backend="blog/web",code="504"}', values: 0+60x10 600x5}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="q",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="502"}', values: 0+60x16}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="r",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="502"}', values: 0+60x16}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="r",route_kind="Ingress",route_namespace="blog",route_name="web",backend="blog/web",code="502"}', values: 0+60x16}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="r",route_kind="Ingress",route_namespace="wiki",route_name="web",backend="wiki/web",code="200"}', values: 0+60x16}
+  alert_rule_test:
+  - {alertname: ScalwsBackendsUnreachable, eval_time: 4m, exp_alerts: []}
+  - alertname: ScalwsBackendsUnreachable
+    eval_time: 8m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b, pod: p}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsbackendsunreachable
+        summary: Proxy p of fleet a/b reaches no backend.
+        description: Check the network of its node, and NetworkPolicies.
+  - {alertname: ScalwsBackendsUnreachable, eval_time: 14m, exp_alerts: []}
+- name: gRPC server errors count for their route, and client errors do not
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="200"}', values: 0+60x15}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="blog",route_name="web",backend="blog/web",code="200"}', values: 0+60x15}
+  - {series: 'scalwsd_route_grpc_calls_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="shop",route_name="web",backend="shop/web",code="2xx",grpc_status="INTERNAL"}', values: 0+30x15}
+  - {series: 'scalwsd_route_grpc_calls_total{fleet="a/b",pod="p",route_kind="Ingress",route_namespace="blog",route_name="web",backend="blog/web",code="2xx",grpc_status="NOT_FOUND"}', values: 0+30x15}
+  alert_rule_test:
+  - alertname: ScalwsRouteErrors
+    eval_time: 14m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, route_kind: Ingress, route_namespace: shop, route_name: web}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsrouteerrors
+        summary: Ingress shop/web fails 50% of requests.
+        description: This includes backend and gRPC errors. Run `scalwsctl why` on it.
+- name: a team's slow password hashes name its namespace and do not page
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+540x15}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",pod="p",reason="basic_busy"}', values: 0+60x15}
+  - {series: 'scalwsd_route_local_responses_total{fleet="a/b",pod="p",route_namespace="shop",reason="basic_busy"}', values: 0+60x15}
+  alert_rule_test:
+  - {alertname: ScalwsRequestsBurnFast, eval_time: 14m, exp_alerts: []}
+  - alertname: ScalwsProxyOverloaded
+    eval_time: 14m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: a/b, reason: basic_busy, route_namespace: shop}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsproxyoverloaded
+        summary: Fleet a/b refuses work (basic_busy).
+        description: Look for a stuck backend or a heavy client, or add proxies.
+- name: the alerts about the proxies of a Gateway name its namespace
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_endpoints_stale_seconds{fleet="shop/gateway_web_1",pod="p"}', values: 90x2}
+  alert_rule_test:
+  - alertname: ScalwsEndpointsStale
+    eval_time: 1m
+    exp_alerts:
+    - exp_labels: {severity: warning, fleet: shop/gateway_web_1, pod: p, object_namespace: shop}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsendpointsstale
+        summary: Proxy p of fleet shop/gateway_web_1 has had no current endpoints for over a minute.
+        description: It may use cluster IPs, which ends session affinity. Run `scalwsctl check`.

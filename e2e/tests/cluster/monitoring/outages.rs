@@ -116,7 +116,9 @@ impl Scene {
         let refused = ingress("team", "refused", "refused.example.com", "still", 80).replace("metadata: {", typo);
         self.fixture.plane.apply(&refused)?;
         let failing = clients("refused.example.com")?;
-        self.fires("ScalwsRequestsBurnFast", "reason code is not_live")?;
+        self.fires("ScalwsObjectRefused", r#""object_namespace":"team""#)?;
+        let burning = self.prometheus.alerts("ScalwsRequestsBurnFast")?;
+        ensure!(burning.is_empty(), "a tenant's refused Ingress counts against the fleet: {burning:?}");
         drop(failing);
 
         let agent = self.fixture.proxy.process("scalws-agent")?.pid;
@@ -163,7 +165,6 @@ fn each_outage_fires_its_alert_which_then_clears() -> Result<()> {
     let usual = scene.requests_are_lost(usual)?;
     scene.objectives_are_missed()?;
     scene.the_proxy_goes_down()?;
-    scene.clears("ScalwsRequestsBurnFast")?;
     scene.clears("ScalwsChangesBurnFast")?;
     drop(usual);
     scene.a_request_outlasts_the_drain()?;

@@ -90,7 +90,7 @@ fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
         ("bytes", 10.0..=1e6)
     } else if has("requests_total") || has("responses_total") {
         ("reqps", 0.0..=1e3)
-    } else if has("_total") {
+    } else if has("_total") && !has("ejections_total") {
         ("ops", 0.0..=1e2)
     } else {
         ("short", 0.0..=1e2)
@@ -133,6 +133,8 @@ fn dashboard_queries(name: &str) -> Result<Vec<(String, String)>> {
     for panel in items(&dashboard["panels"]) {
         for target in items(&panel["targets"]) {
             let query = text(&target["expr"]).replace("$__rate_interval", "5m").replace("$__range", "1h");
+            // No endpoint is ejected here, so only the `_overflow` series exists.
+            let query = if query.contains("route_ejections") { query.replace(r#""team""#, r#"".*""#) } else { query };
             let (shown, (unit, _)) = (&panel["fieldConfig"]["defaults"]["unit"], unit_of(&query));
             ensure!(shown == unit, "{} is shown in {shown}, and its query gives {unit}", panel["title"]);
             queries.push((query, text(&target["legendFormat"]).to_owned()));
@@ -156,8 +158,13 @@ fn dashboard_queries(name: &str) -> Result<Vec<(String, String)>> {
 /// Every query with its legend: those of the dashboards, and those of alerts without their threshold.
 fn queries() -> Result<Vec<(String, String)>> {
     let mut queries = [dashboard_queries("dashboard.json")?, dashboard_queries("traffic-dashboard.json")?].concat();
+    queries.push(("scalws_controller_namespace_tls_certificates".to_owned(), "{{object_namespace}}".to_owned()));
     for rule in rules()? {
         let expr = text(&rule["expr"]);
+        // These have data only while something fails.
+        if ["unless sum", "namespace_tls_certificates", "failing_renewals"].iter().any(|part| expr.contains(part)) {
+            continue;
+        }
         // A rule with several conditions has data only in an outage, which `outages` causes.
         if rule["record"].is_string() || expr.contains("fleet:") || expr.contains("proxies_serving") {
             let query = rule["record"].as_str().map(|name| format!("count({name})"));
