@@ -19,6 +19,8 @@ enum Benchmark {
     Push,
     /// Time until the last of 1, 10 and 100 real proxies serves, after they start and after a change
     Replicas,
+    /// Cost and delay of the traffic views: instructions per request, `tail`, `why` and push lag with watchers
+    Views,
     /// Controller loss, cold start and proxy restart in a large fleet
     Fleet,
     /// Memory and idle CPU usage
@@ -56,6 +58,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Capacity => "capacity",
         Benchmark::Push => "push",
         Benchmark::Replicas => "replicas",
+        Benchmark::Views => "views",
         Benchmark::Fleet => "fleet",
         Benchmark::Footprint => "footprint",
         Benchmark::Cluster => "cluster",

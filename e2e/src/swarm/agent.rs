@@ -27,6 +27,7 @@ use super::controller::{Addresses, Supervisor};
 use super::members::SwarmMembers;
 use super::metered::{Meter, Metered};
 use super::progress::Progress;
+use super::views;
 use super::volume::MemoryVolume;
 
 #[derive(Clone, Default)]
@@ -240,6 +241,10 @@ impl SwarmAgent {
                             return;
                         }
                         Effect::LeaderUnsure => control.unsure(true),
+                        Effect::Query(query) => {
+                            self.progress.count(|counts| counts.queries += 1);
+                            views::respond(query, link.reports.clone());
+                        }
                         Effect::Welcomed { version, root } => {
                             ended.served = true;
                             control.unsure(false);
@@ -268,6 +273,9 @@ impl SwarmAgent {
                 }
             };
             let Ok(Some(mut message)) = received else { return };
+            if self.progress.is_frozen(self.number) {
+                return std::future::pending().await;
+            }
             ended.responded = true;
             self.count(&message);
             let (members, changed) = (&mut self.volume.members, &mut self.changed_sets);

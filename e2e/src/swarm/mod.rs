@@ -8,6 +8,7 @@ mod members;
 pub mod metered;
 pub mod progress;
 pub mod usage;
+mod views;
 pub mod volume;
 
 use std::sync::Arc;

@@ -1,5 +1,6 @@
 //! This module tracks what each agent has acknowledged, and when.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
@@ -58,6 +59,8 @@ pub struct Counts {
     pub payload: u64,
     /// Requests of a controller to list member sets, because it did not recognize the member root.
     pub set_listings: u64,
+    /// Queries for traffic views.
+    pub queries: u64,
     /// Streams accepted.
     pub welcomes: u64,
     /// Streams closed.
@@ -97,6 +100,8 @@ const BUCKETS: usize = 100_000;
 pub struct Progress {
     state: Mutex<State>,
     changed: Condvar,
+    /// The agents whose number is a multiple of this are frozen, unless it is 0.
+    frozen_one_in: AtomicUsize,
 }
 
 impl Progress {
@@ -119,6 +124,15 @@ impl Progress {
                 self.changed.notify_all();
             }
         }
+    }
+
+    /// Makes one in `count` agents stop for good at its next message, without closing its stream.
+    pub fn freeze_one_in(&self, count: usize) {
+        self.frozen_one_in.store(count, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_frozen(&self, agent: usize) -> bool {
+        agent.checked_rem(self.frozen_one_in.load(Ordering::Relaxed)) == Some(0)
     }
 
     /// Records that a controller accepted the agent and announced `target`.

@@ -25,6 +25,15 @@ mod nightly {
     }
 
     #[test]
+    fn every_request_and_failure_is_shown_in_the_views_benchmark() -> Result<()> {
+        if Network::new(true).is_none() {
+            testkit::not_run("bench views", "it needs root and iproute2");
+            return Ok(());
+        }
+        bench(&["views", "--parts=tail,why,push-lag"])
+    }
+
+    #[test]
     fn every_agent_acknowledges_every_change_of_the_combined_benchmark() -> Result<()> {
         bench(&["combined"])
     }

@@ -13,6 +13,7 @@ mod proxy;
 mod push;
 mod replicas;
 mod stats;
+mod views;
 
 use std::path::PathBuf;
 
@@ -24,8 +25,8 @@ use clap::{Parser, Subcommand};
 struct Cli {
     #[command(subcommand)]
     what: What,
-    /// Compare with the release binaries of another commit in this directory. `proxy`, `overload` and `capacity` also
-    /// accept the path of a scalwsd
+    /// Compare with the release binaries of another commit in this directory. `proxy`, `overload`, `capacity` and
+    /// `views` also accept the path of a scalwsd
     #[arg(long, global = true, value_name = "DIR")]
     baseline: Option<PathBuf>,
     /// How often --baseline runs the whole benchmark with each set of binaries, in turn; use it with `--rounds 1`
@@ -48,6 +49,8 @@ enum What {
     Push(push::Options),
     /// Measure how soon 1, 10 and 100 real proxies serve after they start, and after a change
     Replicas(replicas::Options),
+    /// Measure the cost and the delay of `scalwsctl why` and `tail`
+    Views(views::Options),
     /// Measure a reconnect storm, a cold start and a proxy restart
     Fleet(fleet::Options),
     /// Measure memory and idle CPU usage
@@ -76,7 +79,7 @@ fn main() -> anyhow::Result<()> {
     }
     match (&what, &baseline) {
         // These alternate between the binaries themselves.
-        (What::Proxy(_) | What::Overload(_) | What::Capacity(_), _) | (_, None) => {}
+        (What::Proxy(_) | What::Overload(_) | What::Capacity(_) | What::Views(_), _) | (_, None) => {}
         (What::Cluster(options), _) if options.is_cold_start() => {}
         (What::Counts(_), _) => {
             bail!("--baseline does not apply: this benchmark starts no binary")
@@ -89,6 +92,7 @@ fn main() -> anyhow::Result<()> {
         What::Capacity(options) => proxy::capacity::run(&options, baseline.as_deref()),
         What::Push(mut options) => push::run(&mut options),
         What::Replicas(mut options) => replicas::run(&mut options),
+        What::Views(mut options) => views::run(&mut options, baseline.as_deref()),
         What::Fleet(mut options) => fleet::run(&mut options),
         What::Footprint(mut options) => footprint::run(&mut options),
         What::Cluster(mut options) => cluster::run(&mut options, baseline.as_deref()),

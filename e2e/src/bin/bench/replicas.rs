@@ -63,7 +63,7 @@ pub(crate) struct Options {
 }
 
 /// A proxy pod. The processes end before their namespace is deleted.
-struct Pod {
+pub(crate) struct Pod {
     proxy: Proxy,
     network: Network,
 }
@@ -78,7 +78,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
     );
     let dir = tempfile::tempdir_in("/dev/shm")?;
     let [manifests, state, log] = ["manifests", "state", "log"].map(|name| dir.path().join(name));
-    write_routes(&manifests, options)?;
+    write_routes(&manifests, options.routes, options.certificates)?;
     let mut version = 0;
     write_marker(&manifests, version)?;
     let supervisor = Supervisor::new(&log)?;
@@ -163,12 +163,12 @@ fn change_row(
     Ok(format!("| {size} | {cells} | {} | {} |\n", memory.resident / 1024, memory.peak / 1024))
 }
 
-fn write_routes(dir: &Path, options: &Options) -> Result<()> {
+pub(crate) fn write_routes(dir: &Path, routes: usize, certificates: usize) -> Result<()> {
     fs::create_dir(dir)?;
     let issuer = Issuer::new(CertificateParams::default(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?);
-    for first in (0..options.routes).step_by(100) {
+    for first in (0..routes).step_by(100) {
         let mut objects = Vec::new();
-        for number in first..options.routes.min(first + 100) {
+        for number in first..routes.min(first + 100) {
             let namespace = format!("n{}", number / 100);
             let name = format!("a{number}");
             let host = format!("{name}.test");
@@ -182,7 +182,7 @@ fn write_routes(dir: &Path, options: &Options) -> Result<()> {
                  ports: [{{name: http, port: {BACKEND}}}], endpoints: [{{addresses: [198.51.100.{}]}}]}}",
                 number % 250 + 1
             ));
-            if number < options.certificates {
+            if number < certificates {
                 let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
                 let certificate = CertificateParams::new([host.clone()])?.signed_by(&key, &issuer)?.pem();
                 let pair = Pair { certificate, key: key.serialize_pem() };
@@ -198,7 +198,7 @@ fn write_routes(dir: &Path, options: &Options) -> Result<()> {
 }
 
 /// Atomically replaces the Ingress whose redirect names `version`.
-fn write_marker(dir: &Path, version: usize) -> Result<()> {
+pub(crate) fn write_marker(dir: &Path, version: usize) -> Result<()> {
     let annotation = format!("nginx.ingress.kubernetes.io/permanent-redirect: 'https://example.com/v{version}/page'");
     let text = ingress("n0", "marker", "marker.test", "a0", 80)
         .replace("metadata: {", &format!("metadata: {{annotations: {{{annotation}}}, "));
@@ -206,7 +206,7 @@ fn write_marker(dir: &Path, version: usize) -> Result<()> {
     Ok(fs::rename(dir.with_file_name("marker"), dir.join("marker.yaml"))?)
 }
 
-fn start_pod(supervisor: &Supervisor, dir: &Path, number: usize, push_port: u16) -> Result<Pod> {
+pub(crate) fn start_pod(supervisor: &Supervisor, dir: &Path, number: usize, push_port: u16) -> Result<Pod> {
     let network = Network::new(true).context("failed to create a network namespace; this needs root and iproute2")?;
     let enrollment = &supervisor.enrollment;
     let ca_file = enrollment.directory.join(pki::ca_dir::CERTIFICATE);
@@ -217,7 +217,7 @@ fn start_pod(supervisor: &Supervisor, dir: &Path, number: usize, push_port: u16)
 }
 
 /// Opens a connection to each proxy, once it listens.
-fn connect(pods: &[Pod]) -> Result<Vec<BufReader<TcpStream>>> {
+pub(crate) fn connect(pods: &[Pod]) -> Result<Vec<BufReader<TcpStream>>> {
     let connect = |pod: &Pod| {
         let connected = pod.network.run(|| {
             until(LIMIT, "the proxy listens", || Ok(TcpStream::connect(("127.0.0.1", HTTP)).is_ok()))?;
@@ -233,8 +233,8 @@ fn connect(pods: &[Pod]) -> Result<Vec<BufReader<TcpStream>>> {
 }
 
 /// Sends a HEAD request and returns the response.
-fn request_head(connection: &mut BufReader<TcpStream>, host: &str) -> Result<String> {
-    connection.get_mut().write_all(format!("HEAD / HTTP/1.1\r\nHost: {host}\r\n\r\n").as_bytes())?;
+pub(crate) fn request_head(connection: &mut BufReader<TcpStream>, host: &str, path: &str) -> Result<String> {
+    connection.get_mut().write_all(format!("HEAD {path} HTTP/1.1\r\nHost: {host}\r\n\r\n").as_bytes())?;
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         ensure!(connection.read_line(&mut head)? > 0, "a proxy closed its connection");
@@ -242,12 +242,12 @@ fn request_head(connection: &mut BufReader<TcpStream>, host: &str) -> Result<Str
     Ok(head)
 }
 
-fn wait_served(connections: &mut [BufReader<TcpStream>], version: usize) -> Result<()> {
+pub(crate) fn wait_served(connections: &mut [BufReader<TcpStream>], version: usize) -> Result<()> {
     let began = Instant::now();
     let expected = format!("/v{version}/");
     for connection in connections {
         loop {
-            let head = request_head(connection, "marker.test")?;
+            let head = request_head(connection, "marker.test", "/")?;
             if head.contains(&expected) {
                 break;
             }

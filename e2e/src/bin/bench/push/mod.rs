@@ -187,6 +187,21 @@ impl System {
         Ok(())
     }
 
+    /// Makes sequential endpoint changes for `duration`, and returns the time until the last ACK of each.
+    pub(crate) fn lag_during(&mut self, duration: Duration) -> Result<Samples> {
+        let mut cost = Cost::default();
+        let began = Instant::now();
+        while began.elapsed() < duration {
+            self.endpoints(&mut cost, 1)?;
+        }
+        Ok(cost.latency)
+    }
+
+    /// Returns the socket of the controller's status API.
+    pub(crate) fn socket(&self) -> PathBuf {
+        self.dir.path().join("state/c.sock")
+    }
+
     fn endpoints(&mut self, cost: &mut Cost, changes: usize) -> Result<()> {
         let (cpu, swarm_cpu) = (self.controller.cpu(), self.swarm.cpu());
         for _ in 0..changes {

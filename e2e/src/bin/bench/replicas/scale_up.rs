@@ -44,7 +44,7 @@ pub(super) fn run(supervisor: &Supervisor, dir: &Path, options: &Options, round_
             let mut connections = connect(std::slice::from_ref(&pod))?;
             for host in hosts {
                 // A host with a certificate redirects to HTTPS.
-                let head = request_head(&mut connections[0], host)?;
+                let head = request_head(&mut connections[0], host, "/")?;
                 failed += usize::from(!head.starts_with("HTTP/1.1 200") && !head.starts_with("HTTP/1.1 308"));
             }
         }
