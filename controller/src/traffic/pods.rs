@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use traffic_views::Backend;
 use translate::{NamespacedName, Object};
@@ -15,7 +16,15 @@ const NAME_BYTES_MAX: usize = 253;
 #[derive(Debug)]
 pub(super) struct PodNames<'a> {
     report: &'a SharedReport,
-    by_service: HashMap<String, HashMap<IpAddr, String>>,
+    by_service: HashMap<String, HashMap<IpAddr, Vec<Pod>>>,
+}
+
+/// Pods in the host's network, and the endpoints of `scalwsctl up`, can share an address and differ only in their ports.
+#[derive(Debug)]
+struct Pod {
+    name: String,
+    /// Those of its EndpointSlice.
+    ports: Arc<[u16]>,
 }
 
 impl<'a> PodNames<'a> {
@@ -29,22 +38,26 @@ impl<'a> PodNames<'a> {
         let Some((service, address)) = backend.service.as_ref().zip(backend.address) else { return };
 
         let pods = self.by_service.entry(service.clone()).or_insert_with(|| pods_of(self.report, service));
-        backend.pod = pods.get(&address.ip()).cloned();
+        let candidates = pods.get(&address.ip()).into_iter().flatten();
+        backend.pod = candidates.max_by_key(|pod| pod.ports.contains(&address.port())).map(|pod| pod.name.clone());
     }
 }
 
-fn pods_of(report: &SharedReport, service: &str) -> HashMap<IpAddr, String> {
+fn pods_of(report: &SharedReport, service: &str) -> HashMap<IpAddr, Vec<Pod>> {
     let (namespace, name) = service.split_once('/').unwrap_or_default();
     let service = NamespacedName::new(namespace, name);
 
-    let mut pods = HashMap::new();
+    let mut pods: HashMap<IpAddr, Vec<Pod>> = HashMap::new();
     for object in report.read(|report| report.objects().endpoint_slices_of(&service)) {
         let Object::EndpointSlice(slice) = &*object else { continue };
+        let ports: Arc<[u16]> = slice.ports.iter().filter_map(|port| port.port).collect();
         for endpoint in &slice.endpoints {
             // Translation uses only the first address.
             let address = endpoint.addresses.first().and_then(|text| text.parse().ok());
             let pod = endpoint.target_ref.as_ref().filter(|target| (1..=NAME_BYTES_MAX).contains(&target.name.len()));
-            pods.extend(address.zip(pod.map(|pod| pod.name.clone())));
+            if let Some((address, pod)) = address.zip(pod) {
+                pods.entry(address).or_default().push(Pod { name: pod.name.clone(), ports: Arc::clone(&ports) });
+            }
         }
     }
     pods
