@@ -1,6 +1,7 @@
-//! This test runs `scalwsctl top` in a real terminal (tmux).
+//! These tests run `scalwsctl top` in a real terminal (tmux).
 
 use anyhow::Result;
+use e2e::http_client::get;
 use e2e::operator::Operator;
 use e2e::process::{Options, Up, send};
 use e2e::shop::{Shop, ingress};
@@ -26,6 +27,22 @@ fn top_shows_stuck_agents_and_stale_data() -> Result<()> {
     top.shows(&["1 current", "> proxy-1", "not connected"])?;
     send(agent.pid, Signal::CONT)?;
     top.shows(&["2 current"])?;
+    top.quit()?;
+    up.stop()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn top_of_an_object_shows_its_pods() -> Result<()> {
+    let shop = Shop::copy()?;
+    let operator = Operator::new(None)?;
+    shop.write("shop/first.yaml", &ingress("shop", "first", "first.example.com", "web-next", 80))?;
+    let up = Up::start(&shop.manifests(), &operator.home().join(".scalws"), &Options::default())?;
+    up.wait()?;
+
+    let Some(top) = operator.open_terminal("top ingress/first -n shop --window 5m")? else { return up.stop() };
+    top.shows(&["local `up`", "Ingress/shop/first in the last", "No requests."])?;
+    get(up.file().http, "first.example.com", "/").await?;
+    top.shows(&["REQ/S", "web-next-a (127.", "shop/web-next"])?;
     top.quit()?;
     up.stop()
 }

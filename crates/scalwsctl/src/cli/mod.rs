@@ -82,7 +82,7 @@ or rejected, or the named object is missing or not ours,
     Wait(WaitArguments),
     /// Show where an object is live, the reason wherever it is not, and why its requests failed.
     #[command(after_help = "\
-For an Ingress, an HTTPRoute, a GRPCRoute or a namespace, lists the failed and slow requests of the last 10 minutes by
+For an Ingress, an HTTPRoute, a GRPCRoute or a namespace, lists the failed and slow requests of the last 10 minutes by \
 reason and backend pod, and the ejected pods. The status `retried` is a failed attempt that the client did not see.
 
 Examples:
@@ -95,15 +95,16 @@ Exit codes: 0 fully live on every proxy, or a namespace, even if requests failed
     Why(WhyArguments),
     /// Stream the requests of an Ingress, a route or a namespace from all proxies.
     #[command(after_help = "\
-Shows the requests that end after it has started, with times in UTC, and never a header, query or body. Reconnects if
-the leader changes. Standard error says when proxies or requests are missing. Ctrl-C ends it.
+Shows the requests that end after it has started, with times in UTC, and never a header, query or body. The lines of \
+different proxies can be out of order. Reconnects if the leader changes, and says on standard error when proxies or \
+requests are missing. Ctrl-C ends it.
 
 Examples:
   scalwsctl tail -n shop
   scalwsctl tail ingress/web -n shop --status 5xx,429 --path /api
   scalwsctl tail namespace/shop --min-duration 500ms --for 1m -o json
 
-Exit codes: 0 ended by --limit, --for or a closed pipe, 1 the object is not found, or the controller is unreachable
+Exit codes: 0 ended by --limit, --for or a closed pipe, 1 the object is not found, or the controller is unreachable \
 at startup or refuses the watch.")]
     Tail(Box<TailArguments>),
     /// Show the listener, certificate, host, route, policies and endpoints that handle a request.
@@ -158,16 +159,14 @@ Exit codes, as for `kubectl diff`: 0 no differences, 1 differences, above 1 an e
     #[command(subcommand, after_help = "Example:\n  scalwsctl rollout promote\n\nExit codes: 0 success, 1 failure.")]
     Rollout(RolloutCommand),
     /// List the agents of each fleet, unhealthy ones first.
-    #[command(
-        after_help = "APPLIED is the agent's active generation, LAG the time from its oldest change to the ACK,
+    #[command(after_help = "APPLIED is the agent's active generation, LAG the time from its oldest change to the ACK,
 and BEHIND the age of the oldest unacknowledged change.
 
 Examples:
   scalwsctl agents
   scalwsctl agents --node node-2 -o wide
 
-Exit codes: 0 success, 1 the controller is unreachable, or no fleet or node matches."
-    )]
+Exit codes: 0 success, 1 the controller is unreachable, or no fleet or node matches.")]
     Agents(AgentsArguments),
     /// List each host with the namespace that owns it and the claims that wait for it.
     #[command(after_help = "A Gateway with its own fleet has no owners, so its hosts are not listed.
@@ -183,8 +182,8 @@ Exit codes: 0 success, 1 the controller is unreachable, or no fleet matches.")]
     #[command(after_help = "\
 Refreshes every second and reconnects if the leader changes. Arrow keys select an agent or scroll; q quits.
 
-With OBJECT, the pods with the most errors come first, then the slowest. Latency is the time until the response head,
-and a retried attempt counts as an error. The row `(none)` has the requests that reached no pod. Without a terminal,
+With OBJECT, the pods with the most errors come first, then the slowest. Latency is the time until the response head, \
+and a retried attempt counts as an error. The row `(none)` has the requests that reached no pod. Without a terminal, \
 it prints one table at the end of --window.
 
 Examples:
@@ -193,7 +192,7 @@ Examples:
   scalwsctl top ingress/web -n shop
   scalwsctl top namespace/shop --window 5s -o json
 
-Exit codes: 0 quit or printed, 1 neither OBJECT nor a terminal, the object is not found, or the controller is
+Exit codes: 0 quit or printed, 1 neither OBJECT nor a terminal, the object is not found, or the controller is \
 unreachable at startup.")]
     Top(TopArguments),
     /// Check an installation: RBAC, CRDs, pods, certificates, connectivity, versions, failing requests.

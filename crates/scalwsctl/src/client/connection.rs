@@ -68,13 +68,18 @@ impl Response {
 
     /// Converts the error response to a request for a traffic view.
     pub(super) fn to_view_error(&self) -> ClientError {
-        match self.status {
-            StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
-                ClientError::NotFound("this controller has no traffic views; upgrade the controller".to_owned())
-            }
-            StatusCode::TOO_MANY_REQUESTS => ClientError::Transient(self.to_error().to_string()),
-            _ => self.to_error(),
+        // These are the responses of the status API and of the tenant API to a path that they do not know.
+        let is_unknown_path = match self.read::<Failure>() {
+            Ok(failure) => failure.error == "only administrators may send this request",
+            Err(_) => self.status == StatusCode::NOT_FOUND,
+        };
+        if is_unknown_path {
+            return ClientError::NotFound("this controller has no traffic views; upgrade the controller".to_owned());
         }
+        if self.status == StatusCode::TOO_MANY_REQUESTS {
+            return ClientError::Transient(self.to_error().to_string());
+        }
+        self.to_error()
     }
 
     /// Returns whether the controller is a follower, starting or shutting down.

@@ -56,7 +56,7 @@ impl Watch {
         if line.is_some() {
             self.stream = Some(stream);
         } else {
-            // The leader ends a tenant's stream every minute, and the token lasts longer than that.
+            // The leader ends a tenant's stream about once a minute, and the token lasts longer than that.
             self.controller.connection = Some(stream.channel);
         }
         Ok(line)

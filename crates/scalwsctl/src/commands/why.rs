@@ -25,7 +25,7 @@ struct Output<'a> {
     /// `None` for a namespace.
     #[serde(flatten)]
     why: Option<&'a Why>,
-    /// `None` for a kind without requests.
+    /// `None` for an object without requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     recent_failures: Option<Recent>,
 }
@@ -58,15 +58,7 @@ pub(super) async fn run(target: &Target, arguments: &WhyArguments) -> Result<u8>
     let Some(mut why) = fetch(&mut controller, object).await? else { return Ok(FAILED) };
     let query = [("object", object.clone()), ("limit", "3".to_owned())];
     why.changes = controller.with_retries(async |at| history::fetch(at, &query).await).await?;
-    let mut output = Output { why: Some(&why), recent_failures: None };
-    if scope.has_requests() {
-        // Without retries, because the rest is worth printing at once.
-        output.recent_failures =
-            Some(match with_timeout("the controller", fetch_failures(&mut controller, &scope)).await {
-                Ok(view) => Recent::Known(view),
-                Err(error) => Recent::Unknown { error: error.to_string() },
-            });
-    }
+    let output = Output { why: Some(&why), recent_failures: recent_failures(&mut controller, &scope, &why).await };
 
     show(arguments.output, &output, |wide, paint| {
         render(&why, render_failures(&output, &scope, wide, paint), wide, paint)
@@ -90,6 +82,21 @@ pub(super) async fn fetch(controller: &mut Controller, object: &str) -> Result<O
     Ok(Some(reply.success()?.read()?))
 }
 
+/// Returns `None` for an object without requests.
+async fn recent_failures(controller: &mut Controller, scope: &Scope, why: &Why) -> Option<Recent> {
+    if !scope.has_requests() || why.object.served == Some(Served::NotOurs) {
+        return None;
+    }
+
+    // Without retries, because the rest is worth printing at once.
+    match with_timeout("the controller", fetch_failures(controller, scope)).await {
+        Ok(view) => Some(Recent::Known(view)),
+        // Only the leader knows whether a policy has a login, and it rejects the request for one without.
+        Err(ClientError::Permanent(_)) if scope.kind() == ObjectKind::RoutePolicy => None,
+        Err(error) => Some(Recent::Unknown { error: error.to_string() }),
+    }
+}
+
 async fn fetch_failures(controller: &mut Controller, scope: &Scope) -> Result<RecentFailures, ClientError> {
     let mut query = form_urlencoded::Serializer::new(String::new());
     query.append_pair("namespace", &scope.namespace);
@@ -103,10 +110,6 @@ fn render_failures(output: &Output<'_>, scope: &Scope, wide: bool, paint: Paint)
     match &output.recent_failures {
         None => String::new(),
         Some(Recent::Unknown { error }) => format!("Recent failures are unknown: {}\n", sanitize(error)),
-        // Only login callbacks count for a policy, so "no request failed" would be wrong while its rate limit is hit.
-        Some(Recent::Known(view)) if scope.kind() == ObjectKind::RoutePolicy && view.failures.groups.is_empty() => {
-            String::new()
-        }
         Some(Recent::Known(view)) => failures::render(view, &scope.to_string(), SystemTime::now(), wide, paint),
     }
 }

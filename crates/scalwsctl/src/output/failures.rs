@@ -24,7 +24,9 @@ pub(crate) fn render(view: &RecentFailures, subject: &str, now: SystemTime, wide
         out += &paint.strong(&format!("Failures in {}", traffic::failure_window()).to_uppercase());
         out += &format!("\n{}", table(&groups, subject, now, paint));
     } else if failures.omitted == 0 && view.coverage.responded > 0 {
-        out += &format!("No request failed or was slow in {}.\n", traffic::failure_window());
+        // The requests that a policy denies count for their route.
+        let noun = if subject.starts_with("RoutePolicy/") { "login callback" } else { "request" };
+        out += &format!("No {noun} failed or was slow in {}.\n", traffic::failure_window());
     } else if failures.omitted == 0 {
         out += "Recent failures are unknown.\n";
     }
@@ -176,6 +178,13 @@ Ejected: web-1 (10.0.0.1:8080) on 1 of 2 proxies (reset)
         assert_eq!(text(coverage(2, 2, 2)), "No request failed or was slow in the last 10 minutes.\n");
         assert_eq!(text(coverage(2, 2, 0)), "Recent failures are unknown.\nNote: 2 of 2 proxies did not respond\n");
         assert_eq!(text(coverage(0, 0, 0)), "Recent failures are unknown.\nNote: no proxy serves these requests\n");
+    }
+
+    #[test]
+    fn a_policy_speaks_only_for_its_login_callbacks() {
+        let view = serde_json::from_value(json!({ "coverage": coverage(1, 1, 1) })).unwrap();
+        let text = render(&view, "RoutePolicy/shop/sso", SystemTime::now(), false, Paint::plain());
+        assert!(text.starts_with("No login callback failed"), "{text}");
     }
 
     #[test]

@@ -29,8 +29,9 @@ fn claims<'a>(
     let all_but = |others: &[String]| -> Vec<String> {
         fixture.proxies.iter().map(|proxy| proxy.name.clone()).filter(|name| !others.contains(name)).collect()
     };
+    let apps: Vec<&App> = apps.iter().filter(|app| app.exists).collect();
     let mut claims = Vec::new();
-    for app in apps.iter().filter(|app| app.exists) {
+    for (&app, why) in apps.iter().zip(why_of_each(fixture, &apps)?) {
         let mut says = |who, proxies: Vec<String>| claims.extend(proxies.into_iter().map(|proxy| (who, app, proxy)));
         let is_asked = namespace.is_none_or(|namespace| namespace == app.namespace());
         if waited.live && is_asked && waited.troubles.iter().all(|object| object.reference != app.reference()) {
@@ -44,7 +45,6 @@ fn claims<'a>(
         if let (Some(Served::Full), Some(liveness)) = (object.served, &object.liveness) {
             says("status", all_but(&liveness.lagging));
         }
-        let why: Why = fixture.scalwsctl_json(&["why", &app.reference()])?;
         if why.live {
             says("why", all_but(&[]));
         } else if why.object.served == Some(Served::Full) {
@@ -52,6 +52,15 @@ fn claims<'a>(
         }
     }
     Ok(claims)
+}
+
+/// Runs the commands at the same time, because each one waits for the next collection of failures.
+fn why_of_each(fixture: &FleetFixture, apps: &[&App]) -> Result<Vec<Why>> {
+    std::thread::scope(|scope| {
+        let spawn = |reference: String| scope.spawn(move || fixture.scalwsctl_json(&["why", &reference]));
+        let threads: Vec<_> = apps.iter().map(|app| spawn(app.reference())).collect();
+        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+    })
 }
 
 /// Returns whether exactly the app's current routes lead to its endpoint.

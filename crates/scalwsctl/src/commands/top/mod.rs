@@ -23,6 +23,8 @@ use screen::Screen;
 use terminal::View as _;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the frames of a new watch may cover no time. They never do while no proxy responds.
+const START_DELAY_MAX: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(target: &Target, arguments: &TopArguments) -> Result<u8> {
     if arguments.object.is_empty() {
@@ -38,7 +40,7 @@ pub(super) async fn run(target: &Target, arguments: &TopArguments) -> Result<u8>
             }
         };
 
-    // The first frame only starts the measurement: the proxies did not count for all of its interval.
+    // The first frame is empty.
     let controller = Controller::at(target.clone());
     let Some((watch, _)) = super::watch::start(controller, &scope, Subject::Rates).await? else { return Ok(FAILED) };
     if stdout().is_terminal() && matches!(arguments.output, Format::Text | Format::Wide) {
@@ -84,8 +86,9 @@ async fn print_backends(mut watch: Watch, scope: &Scope, arguments: &TopArgument
 
     let mut window = Window::new(Duration::MAX);
     // Ending at the frame that is nearest to the end of the window keeps jitter from adding a second.
-    let end = Instant::now() + arguments.window.saturating_sub(POLL_INTERVAL / 2);
-    while Instant::now() < end {
+    let wanted = arguments.window.saturating_sub(POLL_INTERVAL / 2);
+    let deadline = Instant::now() + arguments.window + START_DELAY_MAX;
+    while window.covered() < wanted && Instant::now() < deadline {
         let frame = match watch.next().await {
             Err(ClientError::Transient(_)) => watch.next().await?,
             result => result?,

@@ -50,11 +50,17 @@ impl Window {
         self.frames.push_back((now, frame));
     }
 
+    /// Returns the time that the frames cover.
+    pub(super) fn covered(&self) -> Duration {
+        let intervals = self.frames.iter().map(|(_, frame)| frame.interval_ms);
+        Duration::from_millis(intervals.fold(0, u64::saturating_add))
+    }
+
     pub(super) fn summary(&self) -> Summary {
-        let mut summary = Summary::default();
+        let window_ms = u64::try_from(self.covered().as_millis()).unwrap_or(u64::MAX);
+        let mut summary = Summary { window_ms, ..Summary::default() };
         let mut totals: BTreeMap<&Backend, BackendRates> = BTreeMap::new();
         for (_, frame) in &self.frames {
-            summary.window_ms = summary.window_ms.saturating_add(frame.interval_ms);
             summary.dropped = summary.dropped.saturating_add(frame.dropped);
             summary.gap |= frame.gap;
             for rates in &frame.rates {
@@ -89,6 +95,9 @@ impl Summary {
             out += &format!("{}: {note}\n", paint.warn("Note"));
         }
 
+        if self.window_ms == 0 {
+            return out + "Nothing has been measured yet.\n";
+        }
         if self.backends.is_empty() {
             return out + "No requests.\n";
         }
@@ -192,7 +201,7 @@ fine (10.0.0.1:80)    shop/web  1.5    0           1.0ms  1.0ms
         let mut window = Window::new(Duration::from_secs(2));
         let largest = frame(vec![rates("a", u64::MAX, u64::MAX, u64::MAX)]);
         for _ in 0..2 {
-            window.add(Frame { interval_ms: 0, dropped: u64::MAX, ..largest.clone() }, Instant::now());
+            window.add(Frame { interval_ms: u64::MAX, dropped: u64::MAX, ..largest.clone() }, Instant::now());
         }
         assert!(window.summary().render("", Paint::plain()).contains("(100.0%)"));
     }
