@@ -29,6 +29,7 @@ impl RequestRecord {
             || self.telemetry.views.is_watched()
     }
 
+    // Inlined, this would enlarge the code that every request runs.
     #[inline(never)]
     pub(super) fn record_in_views(&self, sample: &Sample) {
         let series = self.series.as_deref();
@@ -42,11 +43,11 @@ impl RequestRecord {
         let reason = self.reason_in_views();
         let shows_cause = reason.is_some() && !self.is_cause_foreign && !self.uses_error_backend;
         let outcome = Outcome {
-            address: self.member.filter(|_| !self.uses_error_backend),
+            address: if self.uses_error_backend { None } else { self.member },
             status: Some(sample.status),
             grpc_status: self.grpc_status().map(GrpcStatus::name),
             failure: self.failure(sample.status, latency),
-            cause: self.why.as_deref().filter(|_| shows_cause),
+            cause: if shows_cause { self.why.as_deref() } else { None },
             duration: sample.duration,
             latency: latency.unwrap_or(sample.duration),
         };

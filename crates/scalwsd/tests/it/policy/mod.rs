@@ -15,6 +15,7 @@ mod limits;
 mod oidc;
 mod rules;
 mod subrequests;
+mod views;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

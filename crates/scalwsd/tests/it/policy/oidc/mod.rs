@@ -4,6 +4,7 @@ mod applications;
 mod provider;
 mod providers;
 mod sessions;
+mod views;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
