@@ -6,8 +6,8 @@ use http::{HeaderMap, Response, StatusCode, Version};
 
 use super::local_response::is_local_error;
 use crate::protocol::body::ResponseBody;
-use crate::protocol::headers::has_grpc_type;
-use crate::telemetry::{GRPC_STATUS, GrpcStatus};
+use crate::protocol::headers::{GRPC_STATUS, has_grpc_type};
+use crate::telemetry::GrpcStatus;
 
 const GRPC: &str = "application/grpc";
 

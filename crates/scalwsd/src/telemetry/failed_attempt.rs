@@ -5,9 +5,6 @@ use std::time::Duration;
 
 use http::StatusCode;
 use router::Reason;
-use serde::ser::{Serialize, SerializeMap, Serializer};
-
-use super::access_log::milliseconds;
 
 /// An attempt that failed and was followed by another one.
 #[derive(Debug)]
@@ -24,19 +21,4 @@ pub struct FailedAttempt {
     pub is_stale_connection: bool,
     /// The time from the start of the attempt to its failure.
     pub duration: Duration,
-}
-
-/// The form in the JSON access log, whose fields have the names that a line uses for the last attempt.
-impl Serialize for FailedAttempt {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("member", &self.member)?;
-        map.serialize_entry("status", &self.status.as_u16())?;
-        map.serialize_entry("duration_ms", &milliseconds(self.duration))?;
-        if let Some(reason) = self.reason {
-            map.serialize_entry("reason", reason.code())?;
-        }
-        map.serialize_entry("why", &self.why)?;
-        map.end()
-    }
 }

@@ -1,9 +1,8 @@
 //! Defines the status of a gRPC call (gRPC, `doc/statuscodes.md`).
 
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode};
 
-/// The header or trailer that carries a [`GrpcStatus`].
-pub const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+use crate::protocol::headers::GRPC_STATUS;
 
 /// One of the 17 status codes of gRPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -14,6 +14,7 @@ use prometheus_client::registry::{Registry, Unit};
 use router::Reason;
 
 use super::route_metrics::RouteMetrics;
+use super::status_class::{CLASSES, class_index};
 use super::stream_metrics::StreamMetrics;
 use crate::budget::BudgetMetrics;
 use crate::upstream::OutlierMetrics;
@@ -102,13 +103,6 @@ pub struct Metrics {
     resident_bytes: Gauge,
     pub(crate) outliers: Arc<OutlierMetrics>,
     pub(crate) streams: StreamMetrics,
-}
-
-pub(super) const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
-
-/// Returns the index of a status into [`CLASSES`].
-pub(super) fn class_index(status: u16) -> usize {
-    usize::from(status / 100).clamp(1, 5) - 1
 }
 
 impl Default for Metrics {

@@ -7,6 +7,7 @@ mod metrics;
 mod request_record;
 pub mod route_metrics;
 mod span;
+mod status_class;
 mod stream_metrics;
 mod stream_record;
 mod traffic_sampler;
@@ -17,7 +18,7 @@ use std::sync::Arc;
 
 use access_log::{AccessLog, Destination, Fields};
 pub use failed_attempt::FailedAttempt;
-pub use grpc_status::{GRPC_STATUS, GrpcStatus};
+pub use grpc_status::GrpcStatus;
 pub use metrics::Metrics;
 pub use request_record::RequestRecord;
 use route_metrics::RouteMetrics;

@@ -28,9 +28,6 @@ use crate::upstream::{AttemptObserver, Failure, SendError};
 /// The status that nginx logs when the client disconnects before the response.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
 
-/// The most failed attempts that a record keeps. Later ones only count in `tries`.
-const FAILED_ATTEMPTS_MAX: usize = 16;
-
 /// The telemetry of one request, emitted on drop.
 #[derive(Debug)]
 pub struct RequestRecord {
@@ -70,6 +67,7 @@ pub struct RequestRecord {
     pub member: Option<SocketAddr>,
     /// The number of attempts.
     pub tries: u32,
+    /// The limit on the retries of a route bounds its length.
     failed_attempts: Vec<FailedAttempt>,
     /// The time from the start of the first attempt to the start of the last one.
     before_last_attempt: Duration,
@@ -431,10 +429,6 @@ impl AttemptObserver for RequestRecord {
 
     fn on_failed_attempt(&mut self, outcome: Result<StatusCode, &SendError>, is_stale_connection: bool) {
         let Some((member, started)) = self.member.zip(self.upstream_started) else { return };
-        if self.failed_attempts.len() == FAILED_ATTEMPTS_MAX {
-            return;
-        }
-
         let why = match outcome {
             Ok(status) => format!("the endpoint responded with {}", status.as_u16()),
             Err(error) => error.to_string(),

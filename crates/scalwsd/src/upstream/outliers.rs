@@ -9,12 +9,13 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
+use super::Pool;
 use super::health::{FIRST_EJECTION_MS, FailedAttempt, Failure, Health};
 use super::member::{ConnectError, EjectedCount, Member};
-use super::{AttemptObserver, Pool};
+use super::observer::AttemptObserver;
 use crate::clock;
 use crate::protocol::body::{Progress, Stage};
-use crate::telemetry::GRPC_STATUS;
+use crate::protocol::headers::GRPC_STATUS;
 
 /// One in this many members may be ejected, rounded up.
 const EJECTED_SHARE: usize = 3;

@@ -86,6 +86,11 @@ fn ejections(fixture: &Fixture) -> u64 {
     lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
+fn ejections_of_route(fixture: &Fixture, reason: &str) -> u64 {
+    let route = r#"route_kind="Ingress",route_namespace="t",route_name="web",backend="t/web""#;
+    fixture.metric(&format!("route_ejections_total{{{route},reason=\"{reason}\"}}"))
+}
+
 /// Closes the connections as a client with a timeout does, and waits until the proxy has noticed.
 async fn give_up<T>(fixture: &Fixture, connections: T) {
     // sleep: the client's timeout.
@@ -143,6 +148,7 @@ async fn a_member_that_times_out_or_resets_is_ejected_and_readmitted_by_a_probe(
         let fixture = one_of_three(&faulty, change).await;
         send_until(&fixture, || has_metric(&fixture, "members_ejected 1")).await;
         assert!(has_metric(&fixture, &format!("ejections_total{{reason=\"{reason}\"}} 1")));
+        assert_eq!(ejections_of_route(&fixture, reason), 1);
         assert!(!hangs || faulty.unanswered() == 2, "{} requests timed out", faulty.unanswered());
         faulty.is_healthy.store(true, Ordering::SeqCst);
         send_until(&fixture, || has_metric(&fixture, "members_ejected 0")).await;
@@ -246,6 +252,7 @@ async fn consecutive_5xx_eject_a_member_only_if_the_route_opts_in() {
     // The first probe may be among the requests.
     assert!((3..=4).contains(&failures), "{failures} requests failed");
     assert!(has_metric(&fixture, "ejections_total{reason=\"5xx\"} 1") && has_metric(&fixture, "members_ejected 1"));
+    assert_eq!(ejections_of_route(&fixture, "5xx"), 1);
 }
 
 #[tokio::test]

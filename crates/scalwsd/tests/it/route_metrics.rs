@@ -80,6 +80,8 @@ async fn the_503s_of_a_refused_object_count_for_it() {
     fixture.commit([host(fixture.http, "a.example", None), Edit::Put(refused)]).await;
     assert_eq!(get(fixture.http, "a.example", "/").await.status, 503);
     counts_become(&fixture, &["a.example  503 1"]).await;
+    let labels = r#"route_kind="Ingress",route_namespace="t",route_name="a.example",backend="",reason="not_live""#;
+    assert_eq!(fixture.metric(&format!("route_local_responses_total{{{labels}}}")), 1);
 }
 
 #[tokio::test]

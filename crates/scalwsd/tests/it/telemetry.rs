@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 
-use crate::backend::{read_head, scripted};
-use crate::client::{raw, until, within};
+use crate::backend::{read_head, refusing, responding, scripted};
+use crate::client::{H2, connect, get, raw, until, within};
 use crate::fixture::Fixture;
 use crate::listener_options::{fetch, to_echo};
 
@@ -67,6 +67,48 @@ async fn the_access_log_uses_the_trusted_client_and_the_listener_format() {
     let line = log.next().await;
     for part in ["1.1.1.1 - - [", r#"] "GET /ingressNginx HTTP/1.1" 200 "#, r#" "\x22r" "-" 104 "#, " 200 id"] {
         assert!(line.contains(part), "{part} is not in {line}");
+    }
+}
+
+#[tokio::test]
+async fn the_access_log_names_every_endpoint_that_was_tried() {
+    let (mut fixture, mut log) = Log::fixture().await;
+    let dead = refusing();
+    let busy = responding("HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").await;
+    let closing = responding("").await;
+    let retry = |forward: &mut config::ForwardAction| forward.options.retry.on_status = vec![503];
+    fixture.serve("a.example", &[&dead, &busy, &closing], retry).await;
+
+    get(fixture.http, "a.example", "/").await;
+    let line = log.next_json().await;
+    let earlier = line["earlier_attempts"].as_array().unwrap();
+    assert!(earlier.iter().all(|attempt| attempt["why"].is_string() && attempt["duration_ms"].is_number()), "{line}");
+    let attempts = earlier.iter().chain([&line]).map(|it| json!([it["member"], it["status"], it["reason"]]));
+    let attempts: Vec<_> = attempts.collect();
+    assert_eq!((attempts.len(), &line["tries"]), (3, &json!(3)));
+    for expected in
+        [json!([dead, 502, "upstream_connect"]), json!([busy, 503, null]), json!([closing, 502, "upstream_error"])]
+    {
+        assert!(attempts.contains(&expected), "{expected} is not in {line}");
+    }
+
+    fixture.listen_with(json!({"accessLog": "ingressNginx"})).await;
+    get(fixture.http, "a.example", "/").await;
+    let line = log.next().await.replace(", ", ",");
+    let addresses: Vec<_> = line.rsplit(' ').nth(4).unwrap().split(',').collect();
+    assert!([&dead, &busy, &closing].iter().all(|member| addresses.contains(&member.as_str())), "{line}");
+}
+
+#[tokio::test]
+async fn the_access_log_lists_earlier_attempts_up_to_the_limit_on_retries() {
+    let (mut fixture, mut log) = Log::fixture().await;
+    let dead = refusing();
+    for (retries, listed) in [(0, None), (10, Some(10))] {
+        fixture.serve("a.example", &[&dead], |forward| forward.retries = retries).await;
+        get(fixture.http, "a.example", "/").await;
+        let line = log.next_json().await;
+        assert_eq!(line["earlier_attempts"].as_array().map(Vec::len), listed, "{line}");
+        assert_eq!(line["tries"].as_u64().unwrap_or(1), u64::from(retries) + 1);
     }
 }
 
@@ -134,6 +176,21 @@ async fn a_span_joins_or_begins_a_trace_and_is_the_parent_that_the_backend_sees(
         assert!(!text.contains("secret"), "the query is in {text}");
         assert!(text.contains(&format!("\"{}\"", "u".repeat(512))), "the user agent is not truncated in {text}");
     }
+}
+
+#[tokio::test]
+async fn the_span_of_a_grpc_call_has_its_status_and_fails_with_a_server_error() {
+    let (url, mut batches) = collector(Some(200)).await;
+    let fixture = traced(&url, &[]).await;
+    // The echo backend sends no status.
+    let call = http::Request::post("http://a.example/joins").header("content-type", "application/grpc");
+    H2::over(connect(fixture.http).await).await.send(call.body(Default::default()).unwrap()).await;
+
+    let batch = within(batches.recv()).await.unwrap();
+    let span = &batch.resource_spans[0].scope_spans[0].spans[0];
+    let status = span.attributes.iter().find(|attribute| attribute.key == "rpc.response.status_code");
+    assert!(format!("{status:?}").contains(r#""UNKNOWN""#), "{span:?}");
+    assert_eq!(span.status.as_ref().unwrap().code().as_str_name(), "STATUS_CODE_ERROR");
 }
 
 #[tokio::test]

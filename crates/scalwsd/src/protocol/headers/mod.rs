@@ -33,6 +33,8 @@ pub const X_SCHEME: HeaderName = HeaderName::from_static("x-scheme");
 pub const X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 /// `X-Request-ID`
 pub const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+/// `grpc-status`
+pub(crate) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// The number of headers that [`prepare_request`] usually adds.
 pub(crate) const FORWARDING_HEADERS: usize = 8;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use http::HeaderName;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use super::{Line, truncate};
-use crate::telemetry::GrpcStatus;
+use super::{Line, milliseconds, truncate};
 use crate::telemetry::route_metrics::namespace_of;
+use crate::telemetry::{FailedAttempt, GrpcStatus};
 
 /// Declares each field with its value, which is `None` where it does not apply.
 macro_rules! fields {
@@ -62,6 +62,21 @@ fields! { line =>
     "why": line.why,
     "complete": (!line.complete).then_some(false),
     "agent": (!line.agent.is_empty()).then_some(line.agent),
+}
+
+/// The fields have the names that a line uses for the last attempt.
+impl Serialize for FailedAttempt {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("member", &self.member)?;
+        map.serialize_entry("status", &self.status.as_u16())?;
+        map.serialize_entry("duration_ms", &milliseconds(self.duration))?;
+        if let Some(reason) = self.reason {
+            map.serialize_entry("reason", reason.code())?;
+        }
+        map.serialize_entry("why", &self.why)?;
+        map.end()
+    }
 }
 
 /// Returns the chosen headers that a request has.

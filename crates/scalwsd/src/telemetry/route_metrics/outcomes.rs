@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use router::Reason;
 
 use crate::telemetry::GrpcStatus;
-use crate::telemetry::metrics::{CLASSES, class_index};
+use crate::telemetry::status_class::{CLASSES, class_index};
 use crate::upstream::Failure;
 
 /// The local responses, gRPC calls and ejections of one series.

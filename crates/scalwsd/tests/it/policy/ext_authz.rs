@@ -21,6 +21,19 @@ pub(super) fn ext_authz(settings: Value, response_headers: &[&str]) -> Value {
 }
 
 #[tokio::test]
+async fn a_denial_has_the_request_id_and_proxy_status_of_the_proxy_alone() {
+    let mut guarded = Guarded::new().await;
+    guarded.set_policy(ext_authz(json!({}), &[])).await;
+    let denial =
+        "HTTP/1.1 403 No\r\nX-Request-ID: other\r\nProxy-Status: mesh; next-hop=pod\r\nContent-Length: 0\r\n\r\n";
+    guarded.fixture.members("auth", &[&crate::backend::responding(denial).await]);
+
+    let reply = guarded.get(&["X-Request-ID: mine"]).await;
+    assert_eq!(lines(&reply, "x-request-id"), ["mine"]);
+    assert_eq!(lines(&reply, "proxy-status"), ["ingress; error=http_request_denied"]);
+}
+
+#[tokio::test]
 async fn the_service_gets_the_routed_path_and_only_the_allowed_headers() {
     let mut guarded = Guarded::new().await;
     guarded.set_policy(ext_authz(json!({"allowedHeaders": ["x-allowed", "x-real-ip", "connection"]}), &[])).await;

@@ -30,8 +30,18 @@ const RARE_SEEDS: [u64; 2] = [527, 610];
 /// The number of requests per seed.
 const REQUESTS: u64 = 200;
 /// Response fields that describe the server, the connection or its error page, and are not compared.
-const OWN: [&str; 8] =
-    ["x-checks", "server", "date", "connection", "content-type", "content-length", "@bytes", "@certificate"];
+const OWN: [&str; 10] = [
+    "x-checks",
+    "server",
+    "proxy-status",
+    "x-request-id",
+    "date",
+    "connection",
+    "content-type",
+    "content-length",
+    "@bytes",
+    "@certificate",
+];
 
 /// The `status`, the response headers (prefix `< `) and the backend's request (prefix `> `).
 type Seen = BTreeMap<String, String>;

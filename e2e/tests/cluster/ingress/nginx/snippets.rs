@@ -291,8 +291,17 @@ fn see(fixture: &IngressFixture, request: &Request, port: u16) -> Result<Seen> {
         let received = fixture.pods.got(&pod).into_iter().flat_map(|fields| fields.0);
         fields.extend(received.map(|(name, value)| (format!("{pod} {name}"), value)));
     }
-    let ignored =
-        ["server", "date", "connection", "content-type", "content-length", "@bytes", "x-request-id", "expires"];
+    let ignored = [
+        "server",
+        "date",
+        "connection",
+        "content-type",
+        "content-length",
+        "@bytes",
+        "x-request-id",
+        "proxy-status",
+        "expires",
+    ];
     let mut seen = Seen::new();
     for (name, value) in
         fields.into_iter().filter(|(name, _)| !ignored.iter().any(|one| name.ends_with(&format!(" {one}"))))
