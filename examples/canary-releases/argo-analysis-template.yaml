@@ -11,7 +11,8 @@ spec:
   - name: prometheus
     value: http://prometheus-operated.monitoring:9090
   metrics:
-  # The percentage of the canary's requests that did not get a 5xx status. Without requests, the measurement fails.
+  # The percentage of the canary's requests that got neither a 5xx status nor a gRPC server error.
+  # Without requests, the measurement fails.
   - name: success-rate
     # Every release uses the same Service, so wait until the range has only requests to this one.
     initialDelay: 1m
@@ -23,10 +24,16 @@ spec:
       prometheus:
         address: "{{args.prometheus}}"
         query: |
-          100 * (
-            sum(rate(scalwsd_route_requests_total{
-              route_namespace="{{args.namespace}}", backend="{{args.namespace}}/{{args.canary-service}}", code!~"5.."
-            }[1m]))
+          100 - 100 * (
+            sum(
+              rate(scalwsd_route_requests_total{
+                route_namespace="{{args.namespace}}", backend="{{args.namespace}}/{{args.canary-service}}", code=~"5.."
+              }[1m])
+              or rate(scalwsd_route_grpc_calls_total{
+                route_namespace="{{args.namespace}}", backend="{{args.namespace}}/{{args.canary-service}}", code="2xx",
+                grpc_status=~"UNKNOWN|DEADLINE_EXCEEDED|UNIMPLEMENTED|INTERNAL|UNAVAILABLE|DATA_LOSS"
+              }[1m])
+            )
             or vector(0)
           ) / sum(rate(scalwsd_route_requests_total{
             route_namespace="{{args.namespace}}", backend="{{args.namespace}}/{{args.canary-service}}"

@@ -1,5 +1,6 @@
 //! These tests check the dashboard and alerts in Prometheus, the status page in a browser, and the log format.
 
+mod canary_checks;
 mod fixture;
 mod forgery;
 mod nightly;
