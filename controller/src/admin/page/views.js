@@ -1,4 +1,4 @@
-// Renders status API responses (crate `status`) as a banner and a list of sections.
+// Renders status API responses (crates `status` and `traffic-views`) as a banner and a list of sections.
 
 import { element as el } from "./dom.js";
 import { plot } from "./plot.js";
@@ -148,10 +148,10 @@ function changeList(changes) {
 
 function lagSection({ push_lag_us, changes }) {
   const values = push_lag_us.map((us) => (us === null ? null : us / 1000));
-  if (values.every((ms) => ms === null)) return section("Push lag", note("No configuration change was acknowledged in the last 10 minutes."), changeList(changes));
+  if (values.every((ms) => ms === null)) return section("Push lag", note("No change to a shared fleet was acknowledged in the last 10 minutes."), changeList(changes));
   const summary = `Longest in the last 10 minutes: ${duration(Math.max(...values))}.`;
   return section("Push lag",
-    note(`The longest time from a configuration change to a proxy's ACK, per 10 s. Dots mark changes. ${summary}`),
+    note(`The longest time from a change to the ACK of a shared fleet's proxy, per 10 s. Dots mark changes. ${summary}`),
     plot(values, duration, `Plot of push lag. ${summary}`, changes.map((change) => ({ ...change, title: changeTitle(change) }))),
     changeList(changes));
 }
@@ -229,18 +229,44 @@ export function search({ total, results }) {
   };
 }
 
-function objectBanner({ object, agents, backends, live, stale_reason }) {
+const backendName = ({ pod, address, service }) => [pod, address && (pod ? `(${address})` : address)].filter(Boolean).join(" ") || service || "–";
+
+function failureRow({ object, reason: word, status, grpcStatus, backend, count: total, example }) {
+  const outcome = grpcStatus ?? status ?? "retried";
+  const age = duration(Math.max(1000, Date.now() - example.timeMs));
+  return {
+    key: `${object} ${word} ${outcome} ${backendName(backend)}`,
+    cells: [el("code", {}, word), outcome, backendName(backend), total.toLocaleString("en"), [example.cause, note(`${age} ago, took ${duration(example.durationMs)}, ID ${example.requestId || "–"}`)]],
+  };
+}
+
+/** Renders `GET /v1/failures`. */
+function failureSection({ error, groups, ejections, omitted, coverage, redacted }) {
+  const title = "Recent failures";
+  if (error) return section(title, note(`Not available: ${error}`));
+  const columns = ["Reason", "Status", "Backend", "Count", "Example"];
+  const ejection = ({ backend, reason: word, proxies: total }) => reason(word, `${backendName(backend)} is ejected on ${count(total, "proxy", "proxies")}`);
+  return section(title,
+    note(`${groups.length > 0 ? "In" : "None in"} the last 10 minutes, on ${coverage.responded} of ${count(coverage.proxies, "proxy", "proxies")}.`),
+    ...firstFew(groups, "kind of failure", "kinds of failure", (some) => table(title, columns, some.map(failureRow))),
+    ejections.map(ejection),
+    omitted > 0 && note(`${count(omitted, "more failure is", "more failures are")} not shown.`),
+    redacted && groups.length > 0 && note("This listener omits the causes. Run scalwsctl why for them."));
+}
+
+function objectBanner({ object, agents, backends, live, stale_reason }, failures) {
   const where = `${agents.filter((agent) => agent.live).length} of ${count(agents.length, "proxy", "proxies")}`;
   const unavailable = backends.filter(({ endpoints }) => endpoints.length === 0).map(({ service }) => `${service} has no ready endpoint`);
-  const reasons = named([...new Set(warnings(object).map((event) => event.reason)), ...unavailable]);
+  const failing = failures?.groups?.length > 0 ? ["recent failures"] : [];
+  const reasons = named([...new Set(warnings(object).map((event) => event.reason)), ...unavailable, ...failing]);
   if (stale_reason) return { tone: "warn", title: "This status may be out of date", detail: stale_reason };
   if (live) return { tone: reasons ? "warn" : "good", title: `Live on ${where}`, detail: reasons };
   if (object.served === "full") return { tone: "bad", title: "Not live everywhere", detail: `Accepted, and live on ${where}.` };
   return { tone: object.served === "refused" ? "bad" : "warn", title: SERVED[object.served] ?? "Not served", detail: object.not_ours ?? reasons };
 }
 
-/** Renders `GET /v1/objects/KIND/NAMESPACE/NAME`. */
-export function why(response) {
+/** Renders `GET /v1/objects/KIND/NAMESPACE/NAME`, and the object's `failures` once they have loaded. */
+export function why(response, failures) {
   const { object, agents, backends, generation } = response;
   const list = (title, items) => items.length > 0 && section(title, el("ul", {}, items.map((item) => el("li", {}, item))));
   const has = () => (object.served === "full" ? badge("good", "live") : badge("warn", "partly served"));
@@ -257,6 +283,7 @@ export function why(response) {
   const condition = ({ type, status, parent, reason: word, message }) => [`${type}: ${status}`, parent && ` at ${parent}`, reason(word, message)];
   const sections = [
     list("Reasons", object.events.map((event) => reason(event.reason, event.message))),
+    failures && failureSection(failures),
     list("Automatic certificates", (object.acme ?? []).map(({ host, state, message }) => [badge(ACME_TONES[state] ?? "bad", state), reason(host, message)])),
     list("Conditions", object.conditions.map(condition)),
     list("Listeners", Object.entries(object.listeners).map(([name, { attachedRoutes, conditions }]) => [
@@ -267,5 +294,5 @@ export function why(response) {
     list("Backends", backends.map(({ service, endpoints }) => reason(service, count(endpoints.length, "endpoint", "endpoints")))),
     generation > 0 && note(`This status describes metadata.generation ${generation}.`),
   ];
-  return { banner: objectBanner(response), sections: sections.filter(Boolean) };
+  return { banner: objectBanner(response, failures), sections: sections.filter(Boolean) };
 }

@@ -4,12 +4,15 @@ use std::net::TcpListener;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use e2e::http_client::get;
-use e2e::process::{Options, send};
+use e2e::http_client::{Connection, get};
+use e2e::process::{Options, Up, send};
 use e2e::shop::{Shop, ingress, ingress_tls};
+use http::Request;
+use http_body_util::Full;
 use rustix::process::Signal;
 use serde_json::json;
 use status::{AgentState, AgentStatus, Event, FleetStatus, ObjectStatus, Overview, Served};
+use tokio::runtime::Runtime;
 
 use crate::browser::Browser;
 use crate::monitoring::fixture::{MonitoringFixture, STATUS};
@@ -117,6 +120,7 @@ fn the_page_shows_stuck_proxies_findings_and_staleness() -> Result<()> {
     search(&mut browser, "news.example")?;
     browser.shows("#banner", "1 route on 1 host")?;
 
+    recent_failures_are_shown(&mut browser, &up)?;
     a_large_installation_fits(&mut browser)?;
 
     ensure!(browser.value("window.neverReloaded")? == true, "the page was loaded again");
@@ -129,6 +133,23 @@ fn search(browser: &mut Browser, text: &str) -> Result<()> {
     browser.tab_to("input")?;
     browser.call("Input.insertText", json!({ "text": text }))?;
     browser.press("Enter")
+}
+
+fn recent_failures_are_shown(browser: &mut Browser, up: &Up) -> Result<()> {
+    const SECTION: &str = "[aria-label='Recent failures']";
+    browser.value("location.hash = '#/Ingress/shop/cart'")?;
+    browser.shows(SECTION, "None in the last 10 minutes, on 20 of 20 proxies")?;
+
+    let request = Request::get("/").header("host", "cart.example.com").header("x-request-id", "<img>");
+    let request = request.body(Full::default())?;
+    let port = up.file().http;
+    let reply = Runtime::new()?.block_on(async { Connection::open(port).await?.request(request).await })?;
+    ensure!(reply.status == 503, "{reply:?}");
+
+    browser.shows(SECTION, "503")?;
+    browser.shows(SECTION, "ID <img>")?;
+    ensure!(browser.value("document.querySelectorAll('main img').length")? == 0, "a client made an element");
+    is_usable(browser, "failures", &["region: Recent failures", "columnheader: Backend"])
 }
 
 /// Replaces the controller's response with that for 10,000 objects and 500 proxies, many of them with problems.
