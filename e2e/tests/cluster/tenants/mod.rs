@@ -1,7 +1,9 @@
 //! Two application teams with the role `edit` use an installation of the chart, with `scalwsctl` and standard tools.
 
+mod debugging;
 mod isolation;
 mod standard_tools;
+mod tokens;
 
 use std::fs;
 use std::process::Command;
@@ -170,6 +172,7 @@ fn application_teams_see_their_own_namespace_and_standard_tools_understand_the_s
         standard_tools::policies_follow_the_conventions,
         isolation::a_change_of_a_shared_policy_reveals_nothing,
         isolation::a_host_that_changes_hands_reveals_nothing,
+        debugging::one_command_names_the_cause_of_each_fault,
         standard_tools::a_fleet_without_proxies_is_not_green,
         standard_tools::the_crds_survive_their_release,
     ];

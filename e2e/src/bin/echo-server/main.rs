@@ -1,6 +1,9 @@
 //! This backend for test pods echoes requests on port 8080 as `$SERVICE` and `$POD`, and drains on SIGTERM.
 //!
 //! It can also stand in for an authentication service: a request with `Cookie: denied-by=$SERVICE` gets 401.
+//! With `$FAULT`, it misbehaves as [`Fault`] describes.
+
+mod fault;
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
@@ -19,6 +22,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
+use fault::Fault;
+
 /// How long idle connections stay open after SIGTERM. Closing one at once could race with a request, and no proxy may
 /// retry that request if it is a POST.
 const DRAIN: Duration = Duration::from_secs(2);
@@ -29,13 +34,14 @@ static DRAINING: AtomicBool = AtomicBool::new(false);
 async fn main() -> Result<()> {
     let variable = |name: &str| std::env::var(name).with_context(|| format!("the variable {name}"));
     let endpoint = Endpoint { service: variable("SERVICE")?, pod: variable("POD")? };
+    let fault = Fault::from_environment()?;
     let mut terminate = signal(SignalKind::terminate())?;
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 8080)).await?;
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             biased;
-            accepted = listener.accept() => drop(connections.spawn(serve(accepted?.0, endpoint.clone()))),
+            accepted = listener.accept() => drop(connections.spawn(serve(accepted?.0, endpoint.clone(), fault))),
             Some(_) = connections.join_next() => {}
             _ = terminate.recv() => break,
         }
@@ -46,11 +52,21 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-async fn serve(stream: TcpStream, endpoint: Endpoint) {
+async fn serve(stream: TcpStream, endpoint: Endpoint, fault: Fault) {
+    if fault == Fault::Reset {
+        // Closing a socket with unread data resets the connection.
+        let _ = stream.peek(&mut [0]).await;
+        return;
+    }
+
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request: http::Request<_>| {
         let endpoint = endpoint.clone();
         async move {
+            if let Some(response) = fault.respond(&request).await {
+                return Ok(response);
+            }
+
             let is_denied = is_denied(request.headers(), &endpoint);
             let mut response = respond(request, &endpoint).await;
             if is_denied {
