@@ -26,7 +26,7 @@ async fn a_denial_has_the_request_id_and_proxy_status_of_the_proxy_alone() {
     guarded.set_policy(ext_authz(json!({}), &[])).await;
     let denial =
         "HTTP/1.1 403 No\r\nX-Request-ID: other\r\nProxy-Status: mesh; next-hop=pod\r\nContent-Length: 0\r\n\r\n";
-    guarded.fixture.members("auth", &[&crate::backend::responding(denial).await]);
+    guarded.fixture.members("auth", &[&responding(denial).await]);
 
     let reply = guarded.get(&["X-Request-ID: mine"]).await;
     assert_eq!(lines(&reply, "x-request-id"), ["mine"]);
