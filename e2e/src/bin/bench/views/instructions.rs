@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use e2e::http_client::Connection;
@@ -11,9 +12,13 @@ use e2e::process::{self, Up};
 use e2e::shop::ingress;
 
 use super::Options;
-use crate::push::LIMIT;
 
 const HOST: &str = "app.test";
+/// How long `scalwsd` may take to start under valgrind.
+const START: Duration = Duration::from_secs(60);
+/// By default, rustix finds the vDSO in a way that valgrind does not emulate.
+const HINT: &str =
+    "scalwsd does not run under valgrind; after a SIGSEGV, build it with rustix's feature `use-libc-auxv`";
 
 pub(super) fn run(options: &Options, baseline: Option<&Path>) -> Result<()> {
     let [few, many] = if options.short { [10, 60] } else { [1_000, 11_000] };
@@ -51,7 +56,7 @@ fn total(scalwsd: &Path, requests: u32) -> Result<f64> {
     let programs = Programs::new(&[("scalwsd", &valgrind)])?;
     let options = process::Options { replicas: 1, programs: programs.dir(), ..process::Options::default() };
     let up = Up::start(&manifests, &dir.path().join("state"), &options.without_hang_restarts())?;
-    up.wait_within(LIMIT)?;
+    up.wait_within(START).context(HINT)?;
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(send(up.file().http, requests)).with_context(|| up.logs())?;

@@ -26,7 +26,7 @@ enum Part {
 #[derive(Args)]
 pub(crate) struct Options {
     /// What is measured
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "instructions,tail,why,push-lag")]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "tail,why,push-lag,instructions")]
     parts: Vec<Part>,
     /// The number of real proxies
     #[arg(long, default_value_t = 100)]
