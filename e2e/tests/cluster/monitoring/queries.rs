@@ -90,7 +90,7 @@ fn unit_of(query: &str) -> (&'static str, RangeInclusive<f64>) {
         ("bytes", 10.0..=1e6)
     } else if has("requests_total") || has("responses_total") {
         ("reqps", 0.0..=1e3)
-    } else if has("_total") && !has("ejections_total") {
+    } else if has("_total") && !has("route_ejections") {
         ("ops", 0.0..=1e2)
     } else {
         ("short", 0.0..=1e2)
