@@ -121,6 +121,12 @@ impl Connection {
         self.request(request.header(http::header::HOST, host).body(Full::from(body))?).await
     }
 
+    /// Sends any request and returns the response with its body unread.
+    pub async fn stream(&mut self, request: Request<Full<Bytes>>) -> Result<http::Response<hyper::body::Incoming>> {
+        self.sender.ready().await?;
+        Ok(tokio::time::timeout(TIMEOUT, self.sender.send_request(request)).await.context("no response")??)
+    }
+
     /// Sends any request and waits up to [`TIMEOUT`] for the response.
     pub async fn request(&mut self, request: Request<Full<Bytes>>) -> Result<Reply> {
         let host = request.headers().get(http::header::HOST).and_then(|host| host.to_str().ok());

@@ -28,3 +28,4 @@ pub mod sim;
 pub mod stored_formats;
 pub mod swarm;
 pub mod traffic;
+pub mod watch_stream;

@@ -8,7 +8,7 @@ use push::ViewReport;
 use translate::FleetName;
 
 /// Holds the largest report and its repetition from each proxy of a sample.
-const SHARED_FLEET_BYTES_MAX: usize = 32 << 20;
+const SHARED_FLEET_BYTES_MAX: usize = 33 << 20;
 /// For all Gateway fleets of a namespace.
 const TENANT_BYTES_MAX: usize = 2 << 20;
 /// What a report costs besides its body, so that the number of empty ones is bounded too.

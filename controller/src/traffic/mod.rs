@@ -109,3 +109,6 @@ impl Traffic {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

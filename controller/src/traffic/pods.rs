@@ -11,6 +11,8 @@ use crate::report::SharedReport;
 
 /// The longest name of a pod. Kubernetes does not validate the `targetRef` that a tenant writes.
 const NAME_BYTES_MAX: usize = 253;
+/// Bounds a lookup, because a tenant's EndpointSlices can repeat an address. A node runs 110 pods by default.
+const PODS_PER_ADDRESS_MAX: usize = 128;
 
 /// Indexes the endpoints of a Service when a view first needs one. It lives for one round, so it is never stale.
 #[derive(Debug)]
@@ -38,7 +40,7 @@ impl<'a> PodNames<'a> {
         let Some((service, address)) = backend.service.as_ref().zip(backend.address) else { return };
 
         let pods = self.by_service.entry(service.clone()).or_insert_with(|| pods_of(self.report, service));
-        let candidates = pods.get(&address.ip()).into_iter().flatten();
+        let candidates = pods.get(&address.ip()).into_iter().flatten().take(PODS_PER_ADDRESS_MAX);
         backend.pod = candidates.max_by_key(|pod| pod.ports.contains(&address.port())).map(|pod| pod.name.clone());
     }
 }

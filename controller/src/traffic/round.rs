@@ -18,6 +18,8 @@ use crate::report::StatusView;
 
 /// The proxies that are asked in each fleet.
 const SAMPLE_MAX: usize = 128;
+/// What an entry of a query counts at least, because a proxy rejects a query with more than 1,000.
+const ENTRY_BYTES_MIN: usize = QUERY_BYTES_MAX.div_ceil(1_000);
 
 /// The query of one fleet, and its progress.
 #[derive(Debug, Default)]
@@ -49,8 +51,7 @@ impl<'a> Round<'a> {
         let mut round = Round::plan(status, demands);
         round.send(|fleet, query| {
             let Some(fleet) = status.fleets.get(fleet) else { return BTreeSet::new() };
-            // UIDs are random and do not change, so the lowest ones are a fair and stable sample.
-            fleet.query(query, &fleet.queryable_agents().into_iter().take(SAMPLE_MAX).collect())
+            fleet.query(query, &sample(fleet.queryable_agents()))
         });
         round
     }
@@ -172,6 +173,11 @@ impl<'a> Round<'a> {
     }
 }
 
+/// Pod UIDs are random and do not change, so the lowest ones are a fair and stable sample.
+pub(super) fn sample(uids: BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
+    uids.into_iter().take(SAMPLE_MAX).collect()
+}
+
 /// Returns the demands with their size in a query, in the order in which they get room.
 ///
 /// Administrators come first and unauthenticated clients last. Among namespaces, the one that has used the fewest bytes
@@ -185,6 +191,7 @@ fn in_fair_order(demands: Vec<(Account, Demand)>) -> impl Iterator<Item = (Deman
             Demand::Watch(watch) => json_bytes(&watch.query),
             Demand::FailingObjects(_) => 0,
         };
+        let bytes = bytes.max(ENTRY_BYTES_MIN);
         let priority = match account {
             Account::Administrators => 0,
             Account::Namespace(_) => 1,

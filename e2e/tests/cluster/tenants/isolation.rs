@@ -137,6 +137,7 @@ pub(super) fn every_endpoint_reveals_nothing(fixture: &Fixture) -> Result<()> {
         "GET /v1/history",
         "GET /v1/history?host=vault.apps.example.com",
         "GET /v1/objects/HTTPRoute/shop/web",
+        "GET /v1/failures?object=HTTPRoute/shop/web",
         r#"POST /v1/wait {"timeout_ms":30000,"agents":["vault"]}"#,
     ];
     let denied = [
@@ -146,6 +147,9 @@ pub(super) fn every_endpoint_reveals_nothing(fixture: &Fixture) -> Result<()> {
         "GET /v1/history?namespace=bank",
         "GET /v1/history?object=Ingress/bank/vault",
         r#"POST /v1/wait {"timeout_ms":1,"namespace":"bank"}"#,
+        "GET /v1/failures?namespace=bank",
+        "GET /v1/failing-objects",
+        r#"POST /v1/watch {"namespace":"bank"}"#,
         "GET /v1/status",
         "GET /v1/overview",
         "GET /v1/search?q=a",
