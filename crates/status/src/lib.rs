@@ -13,6 +13,7 @@
 //! | `POST /v1/diff` with a list of objects | [`Diff`], or 422 with a [`Failure`] |
 //! | `POST /v1/promote?fleet=` | a list of the fleets whose settings were released |
 //! | `POST /v1/wait` with a [`WaitRequest`] | [`WaitResponse`]: 200 live, 408 timeout, 409 updates paused |
+//! | `GET /v1/failures`, `GET /v1/failing-objects`, `POST /v1/watch` | see the crate `traffic-views` |
 //!
 //! A follower responds to all but the first two with 421 and a [`Failure`]. In responses, missing keys take their default and
 //! unknown keys are ignored, so that adjacent releases are compatible.
