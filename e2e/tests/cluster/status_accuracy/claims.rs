@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use status::{Document, Served, WaitResponse, Why};
 use testkit::{Rng, scaled, until};
 
@@ -59,7 +59,7 @@ fn why_of_each(fixture: &FleetFixture, apps: &[&App]) -> Result<Vec<Why>> {
     std::thread::scope(|scope| {
         let spawn = |reference: String| scope.spawn(move || fixture.scalwsctl_json(&["why", &reference]));
         let threads: Vec<_> = apps.iter().map(|app| spawn(app.reference())).collect();
-        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+        threads.into_iter().map(|thread| thread.join().map_err(|_| anyhow!("a thread panicked"))?).collect()
     })
 }
 
