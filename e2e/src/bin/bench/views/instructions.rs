@@ -16,9 +16,6 @@ use super::Options;
 const HOST: &str = "app.test";
 /// How long `scalwsd` may take to start under valgrind.
 const START: Duration = Duration::from_secs(60);
-/// By default, rustix finds the vDSO in a way that valgrind does not emulate.
-const HINT: &str =
-    "scalwsd does not run under valgrind; after a SIGSEGV, build it with rustix's feature `use-libc-auxv`";
 
 pub(super) fn run(options: &Options, baseline: Option<&Path>) -> Result<()> {
     let [few, many] = if options.short { [10, 60] } else { [1_000, 11_000] };
@@ -56,7 +53,8 @@ fn total(scalwsd: &Path, requests: u32) -> Result<f64> {
     let programs = Programs::new(&[("scalwsd", &valgrind)])?;
     let options = process::Options { replicas: 1, programs: programs.dir(), ..process::Options::default() };
     let up = Up::start(&manifests, &dir.path().join("state"), &options.without_hang_restarts())?;
-    up.wait_within(START).context(HINT)?;
+    up.wait_within(START)
+        .context("scalwsd did not start under valgrind; a baseline needs `use-libc-auxv` of rustix")?;
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(send(up.file().http, requests)).with_context(|| up.logs())?;
