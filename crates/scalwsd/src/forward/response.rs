@@ -37,7 +37,7 @@ impl ForwardContext<'_> {
 
         if plan.destination.is_fallback {
             record.reason = Some(Reason::NoEndpoints);
-            record.explain("the pool has no members; using the error backend");
+            record.explain("the Service has no ready endpoint; using the error backend");
             describe_error(response.headers_mut(), &mut record, Reason::NoEndpoints, StatusCode::SERVICE_UNAVAILABLE);
         }
 

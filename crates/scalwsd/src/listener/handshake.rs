@@ -170,7 +170,7 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
         }
         Some(Decision::Stream { mut stream, server }) => {
             if !stream.prepare(&socket).await {
-                return Err(io::Error::other("the pool has no members"));
+                return Err(io::Error::other("the Service has no ready endpoint"));
             }
             let Some(server) = server else {
                 socket.end_handshake(&[]);

@@ -25,7 +25,8 @@ pub(crate) struct Refusal {
 impl Refusal {
     pub(crate) const DENIED: Refusal =
         Refusal::new(Reason::Address, StatusCode::FORBIDDEN, "the client address is not allowed");
-    pub(crate) const NO_MEMBER: Refusal = Refusal::unavailable(Reason::NoEndpoints, "the pool has no members");
+    pub(crate) const NO_MEMBER: Refusal =
+        Refusal::unavailable(Reason::NoEndpoints, "the Service has no ready endpoint");
     pub(crate) const SHARED_HOST: Refusal = Refusal::unavailable(
         Reason::SharedHost,
         "the route may not answer a subrequest; assign its host in tenancy.domains",

@@ -132,7 +132,7 @@ impl SendError {
     }
 
     fn no_member() -> SendError {
-        SendError::new(Reason::NoEndpoints, StatusCode::SERVICE_UNAVAILABLE, "the pool has no members")
+        SendError::new(Reason::NoEndpoints, StatusCode::SERVICE_UNAVAILABLE, "the Service has no ready endpoint")
     }
 
     pub(crate) fn invalid_request() -> SendError {
