@@ -681,7 +681,26 @@ tests:
         summary: Ingress shop/web fails 100% of requests.
         description: This includes backend and gRPC errors. Run `scalwsctl why` on it.
   promql_expr_test:
-  - {expr: 'round(fleet:scalws_served_namespaces:ratio_rate2m{fleet="a/b"}, 0.125)', eval_time: 40m, exp_samples: [{labels: '{fleet="a/b"}', value: 0.5}]}
+  - {expr: 'round(fleet:scalws_served_namespaces:count2m{fleet="a/b"})', eval_time: 40m, exp_samples: [{labels: '{fleet="a/b"}', value: 1}]}
+- name: the hosts of all teams but one are gone, so their requests count for no namespace
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+1260x30 37860+60x29}
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="4xx"}', values: 0x30 1200+1200x29}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="health_check"}', values: 0x60}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="no_host"}', values: 0x30 1200+1200x29}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_namespace="shop",backend="shop/web",code="200"}', values: 0+600x30}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_namespace="blog",backend="blog/web",code="200"}', values: 0+600x30}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_namespace="wiki",backend="wiki/web",code="200"}', values: 0+60x60}
+  alert_rule_test:
+  - alertname: ScalwsRequestsFailing
+    eval_time: 59m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsrequestsfailing
+        summary: Almost all requests to fleet a/b get 4xx or 5xx.
+        description: The most frequent reason code is no_host. Run `scalwsctl history`.
 - name: every team loses its backends, although the proxies still redirect
   interval: 1m
   input_series:

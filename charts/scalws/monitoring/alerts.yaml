@@ -14,13 +14,13 @@ groups:
     expr: quantile_over_time(0.5, fleet:scalws_successful_requests:rate2m[30m])
   - record: fleet_reason:scalws_local_responses:rate2m
     expr: sum by (fleet, reason) (rate(scalwsd_local_responses_total{reason!~"health_check|redirect|preflight|acme_challenge"}[2m]))
-  # Of the namespaces with traffic, the fraction whose backends serve most of their requests with a status below 400.
-  - record: fleet:scalws_served_namespaces:ratio_rate2m
+  # The namespaces whose backends serve most of their requests with a status below 400.
+  - record: fleet:scalws_served_namespaces:count2m
     expr: |-
       sum by (fleet) (
         sum by (fleet, route_namespace) (rate(scalwsd_route_requests_total{backend!="",code=~"[123].."}[2m]))
         / (sum by (fleet, route_namespace) (rate(scalwsd_route_requests_total[2m])) > 0) > bool 0.5
-      ) / count by (fleet) (sum by (fleet, route_namespace) (rate(scalwsd_route_requests_total[2m])) > 0)
+      )
   # Objective: the proxy itself fails at most 0.1% of requests. A tenant's own objects can cause any other reason code.
   - record: fleet:scalws_failed_requests:ratio_rate5m
     expr: |-
@@ -60,15 +60,15 @@ groups:
       summary: Fleet {{ $labels.fleet }} has routes and no proxy that serves them.
       description: Its pods are missing, unready or crashing. Run `scalwsctl check`.
   # A flood of bad requests does not lower the successful ones. ALERTS keeps the alert firing once the outage has become the usual traffic.
-  # While half of the namespaces are served, the fault is that of a team with most of the traffic.
+  # While half of the usual namespaces are served, the fault is that of a team with most of the traffic.
   - alert: ScalwsRequestsFailing
     expr: |-
       fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_requests:rate2m >= 0.05)
       and on (fleet) (
         fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_successful_requests:median30m >= 1)
+        unless (fleet:scalws_served_namespaces:count2m > 0) >= 0.5 * quantile_over_time(0.5, fleet:scalws_served_namespaces:count2m[30m])
         or ALERTS{alertname="ScalwsRequestsFailing", alertstate="firing"}
       )
-      unless on (fleet) fleet:scalws_served_namespaces:ratio_rate2m >= 0.5
     for: 1m
     labels: *critical
     annotations:

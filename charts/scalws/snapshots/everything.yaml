@@ -1523,8 +1523,8 @@ spec:
         sum by (fleet) (
           sum by (fleet, route_namespace) (rate(scalwsd_route_requests_total{backend!="",code=~"[123].."}[2m]))
           / (sum by (fleet, route_namespace) (rate(scalwsd_route_requests_total[2m])) > 0) > bool 0.5
-        ) / count by (fleet) (sum by (fleet, route_namespace) (rate(scalwsd_route_requests_total[2m])) > 0)
-      record: fleet:scalws_served_namespaces:ratio_rate2m
+        )
+      record: fleet:scalws_served_namespaces:count2m
     - expr: sum by (fleet) (rate(scalwsd_local_responses_total{reason="overloaded"}[5m]))
         / sum by (fleet) (rate(scalwsd_requests_total[5m]))
       record: fleet:scalws_failed_requests:ratio_rate5m
@@ -1574,9 +1574,9 @@ spec:
         fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_requests:rate2m >= 0.05)
         and on (fleet) (
           fleet:scalws_successful_requests:rate2m < 0.1 * (fleet:scalws_successful_requests:median30m >= 1)
+          unless (fleet:scalws_served_namespaces:count2m > 0) >= 0.5 * quantile_over_time(0.5, fleet:scalws_served_namespaces:count2m[30m])
           or ALERTS{alertname="ScalwsRequestsFailing", alertstate="firing"}
         )
-        unless on (fleet) fleet:scalws_served_namespaces:ratio_rate2m >= 0.5
       for: 1m
       labels:
         object_namespace: '{{ if match "/gateway_" $labels.fleet }}{{ reReplaceAll "/.*"
