@@ -768,6 +768,25 @@ tests:
         runbook_url: docs/reference/alerts.md#scalwsrouteerrors
         summary: Ingress shop/web fails 50% of requests.
         description: This includes backend and gRPC errors. Run `scalwsctl why` on it.
+- name: a team whose own requests fill the budget does not page, unless a second team is refused too
+  interval: 1m
+  input_series:
+  - {series: 'scalwsd_requests_total{fleet="a/b",code="2xx"}', values: 0+600x30}
+  - {series: 'scalwsd_local_responses_total{fleet="a/b",reason="overloaded"}', values: 0+60x30}
+  - {series: 'scalwsd_route_local_responses_total{fleet="a/b",route_namespace="shop",reason="overloaded"}', values: 0+50x30}
+  - {series: 'scalwsd_route_local_responses_total{fleet="a/b",route_namespace="blog",reason="overloaded"}', values: 0x20 10+10x9}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_namespace="shop",backend="shop/web",code="503"}', values: 0+50x30}
+  - {series: 'scalwsd_route_requests_total{fleet="a/b",route_namespace="blog",backend="blog/web",code="200"}', values: 0+600x30}
+  alert_rule_test:
+  - {alertname: ScalwsRequestsBurnFast, eval_time: 19m, exp_alerts: []}
+  - alertname: ScalwsRequestsBurnFast
+    eval_time: 29m
+    exp_alerts:
+    - exp_labels: {severity: critical, fleet: a/b}
+      exp_annotations:
+        runbook_url: docs/reference/alerts.md#scalwsrequestsburnfast
+        summary: The proxies of fleet a/b failed over 1.44% of requests in the last hour.
+        description: They are short of memory or file descriptors. Add proxies or memory.
 - name: a team's slow password hashes name its namespace and do not page
   interval: 1m
   input_series:

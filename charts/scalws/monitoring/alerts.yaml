@@ -101,10 +101,15 @@ groups:
       summary: Requests have stopped reaching fleet {{ $labels.fleet }}.
       description: Its proxies are running. Check DNS, the load balancer and TLS handshakes.
   # 14.4 times the budget spends 2% of 30 days in an hour, and 6 times spends 5% in six hours. A few events never fire.
+  # A full proxy refuses its heaviest user first, so the refusals of one namespace among several are that team's.
   - alert: ScalwsRequestsBurnFast
     expr: |-
       fleet:scalws_failed_requests:ratio_rate1h > 14.4 * 0.001 and fleet:scalws_failed_requests:ratio_rate5m > 14.4 * 0.001
       and sum by (fleet) (increase(scalwsd_local_responses_total{reason="overloaded"}[1h])) >= 20
+      unless (
+        count by (fleet) (sum by (fleet, route_namespace) (rate(scalwsd_route_local_responses_total{route_namespace!="_overflow",reason="overloaded"}[5m])) > 0) == 1
+        and count by (fleet) (sum by (fleet, route_namespace) (rate(scalwsd_route_requests_total[5m])) > 0) > 1
+      )
     for: 2m
     labels: *critical
     annotations:

@@ -1622,6 +1622,10 @@ spec:
       expr: |-
         fleet:scalws_failed_requests:ratio_rate1h > 14.4 * 0.001 and fleet:scalws_failed_requests:ratio_rate5m > 14.4 * 0.001
         and sum by (fleet) (increase(scalwsd_local_responses_total{reason="overloaded"}[1h])) >= 20
+        unless (
+          count by (fleet) (sum by (fleet, route_namespace) (rate(scalwsd_route_local_responses_total{route_namespace!="_overflow",reason="overloaded"}[5m])) > 0) == 1
+          and count by (fleet) (sum by (fleet, route_namespace) (rate(scalwsd_route_requests_total[5m])) > 0) > 1
+        )
       for: 2m
       labels:
         object_namespace: '{{ if match "/gateway_" $labels.fleet }}{{ reReplaceAll "/.*"
