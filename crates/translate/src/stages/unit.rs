@@ -345,6 +345,13 @@ fn output_reads(stages: &Stages, key: &NamespacedName) -> Vec<Key> {
         keys.push(Key::Host(host));
     }
 
+    // The Gateway of a solver may require any of these.
+    if parsed.is_solver
+        && let Some(rules) = parsed.fleet.as_ref().and_then(|fleet| stages.fleets.get(fleet)?.rules())
+    {
+        keys.extend(required_policies::all(&rules.settings.tenancy).map(Key::RoutePolicy));
+    }
+
     let auth_servers = parsed.annotations.access.external.iter().flat_map(|auth| &auth.server);
     keys.extend(auth_servers.flat_map(Key::login_hosts));
     keys.extend(parsed.slots().map(|(slot, _)| Key::Path(slot.into())));

@@ -23,6 +23,7 @@ use crate::ingress::tls::{self, TlsChoices};
 use crate::model::{Draft, Finding, HostKey};
 use crate::objects::{
     ConfigMap, FINDINGS_MAX, Ingress, IngressClass, NamespacedName, ObjectKind, ProxyFleet, ProxySettings, Secret,
+    Tenancy,
 };
 use crate::references::backend::{self, BackendState, ServiceInfo, ServiceTls};
 use crate::references::certificate::CertificateState;
@@ -242,8 +243,13 @@ impl HostView for View<'_> {
 }
 
 impl OutputView for View<'_> {
-    fn listener_policies(&self, listeners: &[ListenerId]) -> Result<Vec<(Level, &RoutePolicy)>, String> {
-        policies::of_listeners(self, listeners)
+    fn listener_policies(
+        &self,
+        tenancy: &Tenancy,
+        host: &Domain,
+        listeners: &[ListenerId],
+    ) -> Result<Vec<(Level, &RoutePolicy)>, String> {
+        policies::of_listeners(self, tenancy, host, listeners)
     }
 
     fn parsed(&self, key: &NamespacedName) -> Option<&Parsed> {

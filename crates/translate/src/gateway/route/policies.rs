@@ -54,9 +54,20 @@ fn of_listener<'a>(view: &'a dyn PolicyView, listener: &ListenerId) -> [(Level, 
     ]
 }
 
-/// Returns the policies that every route on all of `listeners` inherits from them.
-pub(crate) fn of_listeners<'a>(view: &'a dyn PolicyView, listeners: &[ListenerId]) -> Inherited<'a> {
+/// Returns the policies that a route for `host` on all of `listeners` inherits from the fleet and from them.
+pub(crate) fn of_listeners<'a>(
+    view: &'a dyn PolicyView,
+    tenancy: &Tenancy,
+    host: &Domain,
+    listeners: &[ListenerId],
+) -> Inherited<'a> {
     let mut all = Vec::new();
+    let of_gateways = listeners.iter().flat_map(|listener| required_policies::of_gateway(tenancy, &listener.gateway));
+    for name in of_gateways.chain(required_policies::of_host(tenancy, host, true)) {
+        let policy = view.route_policy(&name).ok_or_else(|| required_policies::missing(&name))?;
+        all.push((Level::Fleet, policy));
+    }
+
     for listener in listeners {
         if let Some(why) = missing_section(view, &listener.parent) {
             return Err(why.clone());

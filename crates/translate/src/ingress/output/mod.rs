@@ -31,7 +31,7 @@ use crate::cluster::FleetName;
 use crate::collections::{SmallMap, SmallSet};
 use crate::fleet_rules::Rules;
 use crate::model::{BackendRef, Draft, Finding, HostKey, Reason, Served, Severity, SharedResources, annotation_field};
-use crate::objects::{FINDINGS_MAX, NamespacedName};
+use crate::objects::{FINDINGS_MAX, NamespacedName, Tenancy};
 use crate::references::pool::Server;
 use crate::references::route_policy::{RoutePolicy, redirect_uri_note, route_policy_resource};
 use crate::tenancy::login_hosts::MissingAssignment;
@@ -49,8 +49,13 @@ pub(crate) trait OutputView: HostView {
     /// Returns the canary routes in `namespace` that match `route`, oldest first.
     fn candidates(&self, host: &HostKey, route: &Route, namespace: &str) -> Vec<&Candidate>;
     fn decisions(&self, canary: &NamespacedName) -> Option<&SmallMap<NamespacedName, Decisions>>;
-    /// Returns the policies that routes inherit from these listeners, outermost first, or why they cannot be applied.
-    fn listener_policies(&self, listeners: &[ListenerId]) -> Result<Vec<(Level, &RoutePolicy)>, String>;
+    /// Returns what a route for `host` on these listeners inherits, outermost first, or why it cannot be applied.
+    fn listener_policies(
+        &self,
+        tenancy: &Tenancy,
+        host: &Domain,
+        listeners: &[ListenerId],
+    ) -> Result<Vec<(Level, &RoutePolicy)>, String>;
 }
 
 /// The translation of one Ingress, without the bodies of its fragments.

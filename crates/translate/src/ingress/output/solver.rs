@@ -1,14 +1,13 @@
 //! An ACME solver answers its tokens on the listener that has the HTTP port of its host.
 
 use config::limits::POLICIES_MAX;
-use config::{Claims, Disabled, Kind, Match, ResourceId, RouteAction};
+use config::{Claims, Disabled, Domain, Kind, Match, ResourceId, RouteAction};
 
 use super::Builder;
 use super::host::ServedHost;
 use super::order;
 use crate::ingress::resolve::ResolvedAnnotations;
 use crate::model::{Finding, Reason};
-use crate::tenancy::required_policies;
 use crate::tenancy::solvers::{ServingListener, SolverSite};
 
 impl Builder<'_> {
@@ -43,13 +42,14 @@ impl Builder<'_> {
 
     /// Fails if the policies of the listener cannot be applied.
     fn solver_actions(&mut self, site: ServedHost<'_>, listener: &ServingListener) -> Result<Vec<RouteAction>, String> {
-        let resolved = self.with_policies_of(listener)?;
+        let resolved = self.with_policies_of(site.name, listener)?;
         let mut actions = Vec::new();
         for route in &site.claim.routes {
             // The fragment is not on the HTTPS port, and other namespaces may have routes beside it.
             let mut action = RouteAction { to_https: None, shared_host: true, ..self.route(site, route, false) };
             self.set_policies(&mut action, &resolved, route, site.host);
-            if action.policies.len() > POLICIES_MAX {
+            // The list of inherited policies ends just beyond the limit, and not each of them is in the action.
+            if action.policies.len().max(resolved.route_policies.len()) > POLICIES_MAX {
                 return Err(format!("more than {POLICIES_MAX} policies apply with those of the Gateway; remove some"));
             }
             actions.push(action);
@@ -57,22 +57,24 @@ impl Builder<'_> {
         Ok(actions)
     }
 
-    /// Adds the policies of a listener where a route has them: after those that the fleet requires, and before its own.
-    fn with_policies_of(&self, listener: &ServingListener) -> Result<ResolvedAnnotations, String> {
+    /// Puts the policies that a route for `host` would inherit before the solver's own.
+    fn with_policies_of(&self, host: &Domain, listener: &ServingListener) -> Result<ResolvedAnnotations, String> {
         let mut resolved = self.resolved.clone();
         let Some(rules) = self.rules else { return Ok(resolved) };
         let tenancy = &rules.settings.tenancy;
+        let inherited = self.view.listener_policies(tenancy, host, &listener.ids)?;
+        let own = std::mem::take(&mut resolved.route_policies);
 
-        let mut inherited = Vec::new();
-        for (level, policy) in self.view.listener_policies(&listener.ids)? {
+        for (level, policy) in &inherited {
             let compiled = policy.bind(&self.parsed.key.namespace, tenancy);
-            inherited.push((level, compiled.map_err(|finding| finding.message.to_string())?));
+            resolved.route_policies.push((*level, compiled.map_err(|finding| finding.message.to_string())?));
         }
 
-        let own = self.parsed.annotations.access.policies.iter();
-        let required = own.take_while(|key| required_policies::all(tenancy).any(|required| required == **key)).count();
-        let after = resolved.route_policies.split_off(required.min(resolved.route_policies.len()));
-        resolved.route_policies.extend(inherited.into_iter().chain(after));
+        for (key, policy) in self.parsed.annotations.access.policies.iter().zip(own) {
+            if inherited.iter().all(|(_, earlier)| earlier.key != *key) {
+                resolved.route_policies.push(policy);
+            }
+        }
         Ok(resolved)
     }
 }

@@ -1,5 +1,6 @@
 //! An Ingress that answers ACME tokens shares its host with routes, and takes no other request from them.
 
+use config::limits::POLICIES_MAX;
 use serde_json::{Value, json};
 use translate::Engine;
 
@@ -205,6 +206,46 @@ fn a_solver_gets_the_same_response_as_a_route_under_any_policy_of_the_gateway() 
         assert_eq!(send(&engine, false, TOKEN_PATH).outcome == Outcome::Denied, is_denied, "{policy}");
         assert_eq!(conflicts(&engine, &solver("shop")).contains("the solver returns 503"), is_closed, "{policy}");
     }
+}
+
+#[test]
+fn a_solver_needs_the_policy_that_the_fleet_requires_for_the_gateway() {
+    let tenancy = json!({"requiredPolicies": [{"gateway": "infra/g", "policy": "infra/staff"}]});
+    let required = [shared_hosts::fleet(&tenancy)];
+    let staff = [manifest("RoutePolicy", "infra", "staff", 0, json!({"allowSourceRanges": ["10.0.0.0/8"]}))];
+    for (objects, namespaces) in layouts() {
+        for namespace in namespaces {
+            let context = format!("{namespace} in {}", json!(objects));
+            let mut engine = start(&objects);
+            step(&mut engine, puts(&[solver(namespace)]));
+
+            step(&mut engine, puts(&required));
+            let message = conflicts(&engine, &solver(namespace));
+            assert!(message.contains("the fleet requires RoutePolicy infra/staff"), "{message:?}: {context}");
+            assert_eq!(send(&engine, false, TOKEN_PATH).outcome, Outcome::Status(503), "{context}");
+
+            step(&mut engine, puts(&staff));
+            assert_consistent(&engine.translation());
+            assert!(answers_token(&engine), "{context}");
+            assert_eq!(send(&engine, false, TOKEN_PATH).outcome, Outcome::Denied, "{context}");
+        }
+    }
+}
+
+#[test]
+fn a_solver_skips_no_policy_beyond_the_limit() {
+    let gateway = shared(&[on_port(80, None)]);
+    let allow_list =
+        gateway_policy(json!({"allowSourceRanges": ["10.0.0.0/8"]}), gateway["spec"]["listeners"][0]["name"].as_str());
+    let mut objects = vec![gateway, allow_list, route("shop", 1, HOST), solver("shop")];
+    for number in 0..=POLICIES_MAX {
+        let timeout = gateway_policy(json!({"timeouts": {"idleSeconds": 30}}), None);
+        objects.push(with(timeout, &["metadata", "name"], json!(format!("p{number}"))));
+    }
+
+    let engine = start(&objects);
+    assert!(conflicts(&engine, &solver("shop")).contains(&format!("more than {POLICIES_MAX} policies")));
+    assert_eq!(send(&engine, false, TOKEN_PATH).outcome, Outcome::Status(503));
 }
 
 #[test]
