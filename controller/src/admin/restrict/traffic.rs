@@ -1,6 +1,6 @@
 //! Decides who sees what of the traffic views. Nothing else in the controller removes a field from them.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use traffic_views::{Backend, BackendRates, Example, FailureGroup, Failures, Frame, RecentFailures, Request, Subject};
 
@@ -113,11 +113,12 @@ impl Viewer {
 
         // Any other endpoint is that of a subrequest, such as another namespace's authentication service.
         let is_other = |address: SocketAddr| backends.iter().all(|backend| backend.address != Some(address));
-        let restricted = text.split(' ').map(|word| {
-            let bare = word.trim_matches(['(', ')', ':', ',', ';']);
-            if bare.parse().is_ok_and(is_other) { word.replace(bare, "an endpoint") } else { word.to_owned() }
+        let restricted = text.split_inclusive([' ', '(']).map(|word| {
+            let bare = word.trim_end_matches([' ', '(', ')', ':', ',', ';']);
+            let is_hidden = bare.parse().is_ok_and(is_other) || bare.parse::<IpAddr>().is_ok();
+            if is_hidden { word.replace(bare, "an endpoint") } else { word.to_owned() }
         });
-        *text = restricted.collect::<Vec<_>>().join(" ");
+        *text = restricted.collect();
     }
 
     /// Returns whether the caller is a tenant, and the backend is not known to be a Service of its namespace.
@@ -196,6 +197,13 @@ mod tests {
         let mut cause = Some("10.1.0.1:80: reset; failed to connect to 10.9.0.1:80: refused ([fd00::9]:80)".to_owned());
         tenant(true).restrict_cause(&mut cause, &[&own]);
         assert_eq!(cause.unwrap(), "10.1.0.1:80: reset; failed to connect to an endpoint: refused (an endpoint)");
+    }
+
+    #[test]
+    fn a_cause_tells_a_tenant_no_address_without_a_port() {
+        let mut cause = Some("10.9.0.1 belongs to another namespace; valid for IpAddress(fd00::9)".to_owned());
+        tenant(true).restrict_cause(&mut cause, &[]);
+        assert_eq!(cause.unwrap(), "an endpoint belongs to another namespace; valid for IpAddress(an endpoint)");
     }
 
     #[test]
