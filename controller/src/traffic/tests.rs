@@ -235,6 +235,22 @@ fn the_failing_objects_of_one_namespace_leave_room_for_the_others() {
 }
 
 #[test]
+fn a_forged_failing_object_of_any_size_hides_none_of_another_namespace() {
+    let status = cluster();
+    let mut callers = Callers::default();
+    let reply = callers.ask(ADMIN, None).unwrap();
+    let mut script = Script::start(&status, &mut callers);
+
+    let reason = "x".repeat(REPORT_BYTES_MAX - 100);
+    let forged = json!({ "object": "HTTPRoute/lab/own", "count": u64::MAX, "reason": reason });
+    script.report(&gateway("lab", "own"), "a", &json!({ "failing_objects": [forged] }));
+    script.report(&shared(), "a", &json!({ "failing_objects": [group("Ingress/bank/vault", 1)] }));
+    script.round.stop_waiting();
+
+    assert!(collected(&reply).objects.iter().any(|entry| entry.object == "Ingress/bank/vault"));
+}
+
+#[test]
 fn a_full_query_has_room_for_administrators_and_modest_namespaces_but_not_for_anonymous_clients() {
     let status = cluster();
     let mut callers = Callers::default();

@@ -13,10 +13,6 @@ use super::pods::PodNames;
 use super::scope::{self, Served};
 use crate::report::SharedReport;
 
-const FAILING_OBJECTS_MAX: usize = 20;
-/// Keeps the objects of one team from displacing those of all others.
-const FAILING_OBJECTS_PER_NAMESPACE_MAX: usize = 5;
-
 /// A view during one round.
 #[derive(Debug)]
 pub(super) struct View {
@@ -27,7 +23,8 @@ pub(super) struct View {
     is_complete: bool,
     groups: Sum<FailureGroup>,
     ejections: Sum<Ejection>,
-    objects: Sum<FailingObject>,
+    /// By namespace, so that the proxies of one tenant cannot use up the room of others.
+    objects: BTreeMap<String, Sum<FailingObject>>,
 }
 
 impl View {
@@ -39,7 +36,7 @@ impl View {
             is_complete: false,
             groups: Sum::default(),
             ejections: Sum::default(),
-            objects: Sum::default(),
+            objects: BTreeMap::new(),
         }
     }
 
@@ -72,16 +69,17 @@ impl View {
         objects: Vec<FailingObject>,
         report: &SharedReport,
     ) {
-        // Each check takes the lock of the report, so the objects of a tenant's proxy are limited first.
-        if fleet.gateway().is_none() {
-            return self.objects.add(objects);
-        }
-
         let is_served = |entry: &FailingObject| {
             let Some(object) = scope::parse_object(&entry.object) else { return false };
             entry.object == object.to_string() && report.read(|report| scope::serves(report.objects(), fleet, &object))
         };
-        self.objects.add(objects.into_iter().take(FAILING_OBJECTS_MAX).filter(is_served));
+
+        // Each check takes the lock of the report, so the objects are limited first.
+        for entry in FailingObject::worst(objects) {
+            if fleet.gateway().is_none() || is_served(&entry) {
+                self.objects.entry(entry.namespace().to_owned()).or_default().add([entry]);
+            }
+        }
     }
 
     pub(super) fn add_to_watch(
@@ -122,23 +120,13 @@ impl View {
             pods.fill(backend);
         }
 
-        let (objects, _) = std::mem::take(&mut self.objects).finish();
+        let sums = std::mem::take(&mut self.objects).into_values();
+        let objects = FailingObject::worst(sums.flat_map(|sum| sum.finish().0).collect());
         let failures = Failures { groups, ejections, omitted };
-        reply.send_replace(Some(Arc::new(Collected { failures, objects: worst(objects), coverage })));
+        reply.send_replace(Some(Arc::new(Collected { failures, objects, coverage })));
     }
 }
 
 fn is_allowed(object: &str, scope: &Scope, served: &Served) -> bool {
     scope.covers(namespace_of(object), object) && served.has_object(object)
-}
-
-fn worst(sorted: Vec<FailingObject>) -> Vec<FailingObject> {
-    let mut worst: Vec<FailingObject> = Vec::new();
-    for entry in sorted {
-        let neighbors = worst.iter().filter(|other| namespace_of(&other.object) == namespace_of(&entry.object));
-        if worst.len() < FAILING_OBJECTS_MAX && neighbors.count() < FAILING_OBJECTS_PER_NAMESPACE_MAX {
-            worst.push(entry);
-        }
-    }
-    worst
 }

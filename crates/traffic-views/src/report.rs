@@ -117,6 +117,35 @@ pub struct FailingObject {
     pub count: u64,
 }
 
+impl FailingObject {
+    /// The most objects of a list.
+    pub const LISTED_MAX: usize = 20;
+    /// Keeps the objects of one team from displacing those of all others.
+    const PER_NAMESPACE_MAX: usize = 5;
+
+    /// Returns the objects that fail most, the worst first.
+    pub fn worst(mut objects: Vec<FailingObject>) -> Vec<FailingObject> {
+        objects.sort_by(|one, other| other.count.cmp(&one.count).then_with(|| one.object.cmp(&other.object)));
+
+        let mut worst: Vec<FailingObject> = Vec::new();
+        for entry in objects {
+            if worst.len() == FailingObject::LISTED_MAX {
+                break;
+            }
+            let of_namespace = worst.iter().filter(|other| other.namespace() == entry.namespace());
+            if of_namespace.count() < FailingObject::PER_NAMESPACE_MAX {
+                worst.push(entry);
+            }
+        }
+        worst
+    }
+
+    /// Returns the namespace of the object.
+    pub fn namespace(&self) -> &str {
+        self.object.split('/').nth(1).unwrap_or_default()
+    }
+}
+
 /// What a watch has seen since the previous report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -11,8 +11,6 @@ pub const QUERY_PARTS_MAX: usize = 1_000;
 const EMPTY_PART_BYTES: usize = 100;
 /// The room for the failing objects, and for the keys of the report.
 const COMMON_BYTES: usize = 8 << 10;
-/// The most failing objects of a report.
-const FAILING_OBJECTS_MAX: usize = 20;
 /// Few requests or rates take less, so a watch that keeps more would only drop them later.
 const ENTRY_BYTES_MIN: usize = 128;
 
@@ -64,8 +62,7 @@ impl<'a> Shares<'a> {
 
 /// Keeps the objects that fail most.
 pub(super) fn limit_failing_objects(objects: &mut Vec<FailingObject>) {
-    objects.sort_by(|one, other| other.count.cmp(&one.count).then_with(|| one.object.cmp(&other.object)));
-    objects.truncate(FAILING_OBJECTS_MAX);
+    *objects = FailingObject::worst(std::mem::take(objects));
     split_off_excess(objects, &mut (COMMON_BYTES - EMPTY_PART_BYTES));
 }
 

@@ -163,6 +163,18 @@ fn only_server_errors_make_an_object_fail_and_the_worst_come_first() {
 }
 
 #[test]
+fn the_failing_objects_of_one_namespace_leave_room_for_the_others() {
+    let views = Views::default();
+    for number in 0..30 {
+        fail(&views, &format!("Ingress/loud/{number}"), 0..2, 0);
+    }
+    fail(&views, "Ingress/quiet/web", 0..1, 0);
+
+    let objects = report(&views, &Query { failing_objects: true, ..Query::default() }, 0).failing_objects;
+    assert_eq!((objects.len(), &*objects[5].object), (6, "Ingress/quiet/web"));
+}
+
+#[test]
 fn a_watch_records_only_during_its_lease_and_a_report_drains_it() {
     let views = Views::default();
     let query = watching([all_requests("a")]);
