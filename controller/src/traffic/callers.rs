@@ -1,5 +1,6 @@
 //! Holds what callers currently want, within limits that no account can use up for another.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -36,7 +37,7 @@ pub(crate) enum Refusal {
     TooManyScopes(usize),
     #[error("the limit of {0} concurrent `tail` and `top` commands is reached; end one of them")]
     TooManyStreams(usize),
-    #[error("all tenants together run {TENANT_STREAMS_MAX} `tail` and `top` commands; end one of this namespace")]
+    #[error("all tenants together run {TENANT_STREAMS_MAX} `tail` and `top` commands; end one, or try again later")]
     TooManyTenantStreams,
     #[error("this controller replica is no longer the leader")]
     NotLeading,
@@ -153,10 +154,11 @@ impl Callers {
             return Ok(());
         }
 
-        // Every namespace gets one stream, whatever the others do. Of equal maxima, `max_by_key` returns the last.
+        // A namespace keeps its only stream, because its client would resume at once and end that of the next.
         let mut replaced = tenants().find(|(_, stream)| !stream.is_open());
         if replaced.is_none() && own == 0 {
-            replaced = tenants().rev().max_by_key(|(_, stream)| self.count(&stream.account));
+            let spare = tenants().filter(|(_, stream)| self.count(&stream.account) > 1);
+            replaced = spare.min_by_key(|(_, stream)| Reverse(self.count(&stream.account)));
         }
         let (index, _) = replaced.ok_or(Refusal::TooManyTenantStreams)?;
         self.streams.remove(index);

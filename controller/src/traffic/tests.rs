@@ -362,6 +362,19 @@ fn tenants_that_hold_all_streams_lock_out_neither_a_namespace_nor_the_administra
 }
 
 #[test]
+fn the_only_stream_of_a_namespace_is_not_ended_for_another() {
+    let mut callers = Callers::default();
+    let mut open = |account: Account| callers.subscribe(account, scope("any", &[]), tail(), None);
+    let mut streams: Vec<_> = (0..64).map(|at| open(tenant(at)).unwrap()).collect();
+
+    assert_eq!(open(tenant("late")).err(), Some(Refusal::TooManyTenantStreams));
+    assert!(streams.iter_mut().all(|stream| stream.next().now_or_never().is_none()));
+
+    streams.pop();
+    assert!(open(tenant("late")).is_ok());
+}
+
+#[test]
 fn a_watch_outlives_its_last_stream_by_five_seconds_and_then_nothing_is_left() {
     let mut callers = Callers::default();
     let now = Instant::now();
@@ -408,6 +421,31 @@ fn a_stream_starts_when_the_proxies_have_and_resumes_after_its_cursor() {
     for unknown in ["", "0-1", &format!("{cursor}00")] {
         assert_eq!(summary(unknown), [(true, 0)], "{unknown}");
     }
+}
+
+#[test]
+fn a_namespace_at_its_limit_resumes_an_ended_stream_without_loss_or_duplicates() {
+    let status = cluster();
+    let pods = &mut PodNames::new(&status.report);
+    let mut callers = Callers::default();
+    let open = |callers: &mut Callers, after: Option<&str>| {
+        callers.subscribe(tenant("shop"), scope("shop", &[]), tail(), after).unwrap()
+    };
+    let mut streams: Vec<_> = (0..8).map(|_| open(&mut callers, None)).collect();
+    let Some((_, Demand::Watch(watch))) = callers.take_demands(Instant::now()).pop() else { panic!() };
+    watch.set_coverage(Coverage::default());
+
+    watch.add(requests(1), "proxy", pods);
+    let mut frames = ready_frames(&mut streams[0]);
+    watch.add(requests(2), "proxy", pods);
+    streams.remove(0);
+    callers.take_demands(Instant::now());
+    watch.add(requests(3), "proxy", pods);
+
+    let mut resumed = open(&mut callers, Some(&frames.last().unwrap().cursor));
+    frames.extend(ready_frames(&mut resumed));
+    assert!(frames.iter().all(|frame| !frame.gap));
+    assert_eq!(Vec::from_iter(frames.iter().map(|frame| frame.requests.len())), [0, 1, 0, 2, 3]);
 }
 
 #[test]
