@@ -1,7 +1,7 @@
 //! Queues the reports of agents, so that the proxies of one tenant cannot delay or displace those of others.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use push::ViewReport;
@@ -29,6 +29,11 @@ impl Delivery {
     fn bytes(&self) -> usize {
         OVERHEAD_BYTES + self.report.body.len()
     }
+
+    /// Returns the name of its queue.
+    fn owner(&self) -> FleetName {
+        if self.fleet.gateway().is_some() { FleetName::new(&self.fleet.namespace, "") } else { self.fleet.clone() }
+    }
 }
 
 /// The reports of a shared fleet, or of all Gateway fleets of a namespace.
@@ -41,12 +46,14 @@ struct Queue {
 
 #[derive(Debug, Default)]
 struct State {
-    /// In the order of their turns. None is empty.
+    /// In the order of their last turns. None is empty.
     queues: VecDeque<Queue>,
+    /// How long the reports of each queue took to merge in this round.
+    spent: BTreeMap<FleetName, Duration>,
     overflowed: BTreeSet<FleetName>,
 }
 
-/// Bounded queues that take turns.
+/// Bounded queues that get equal time, because a tenant chooses how long its reports take to merge.
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
     state: Mutex<State>,
@@ -57,7 +64,7 @@ impl Inbox {
     /// Queues a report, or discards it if its queue is full.
     pub(super) fn push(&self, delivery: Delivery) {
         let is_tenant = delivery.fleet.gateway().is_some();
-        let owner = if is_tenant { FleetName::new(&delivery.fleet.namespace, "") } else { delivery.fleet.clone() };
+        let owner = delivery.owner();
         let bytes_max = if is_tenant { TENANT_BYTES_MAX } else { SHARED_FLEET_BYTES_MAX };
 
         let state = &mut *self.state.lock();
@@ -82,7 +89,8 @@ impl Inbox {
             return None;
         }
 
-        let mut queue = state.queues.pop_front()?;
+        let next = (0..state.queues.len()).min_by_key(|index| state.spent.get(&state.queues[*index].owner))?;
+        let mut queue = state.queues.remove(next)?;
         let delivery = queue.deliveries.pop_front()?;
         queue.bytes -= delivery.bytes();
         if !queue.deliveries.is_empty() {
@@ -91,8 +99,15 @@ impl Inbox {
         Some(delivery)
     }
 
-    /// Returns the fleets of which a report was discarded since the last call.
-    pub(super) fn take_overflowed(&self) -> BTreeSet<FleetName> {
-        std::mem::take(&mut self.state.lock().overflowed)
+    /// Records how long a report took to merge.
+    pub(super) fn charge(&self, delivery: &Delivery, duration: Duration) {
+        *self.state.lock().spent.entry(delivery.owner()).or_default() += duration;
+    }
+
+    /// Ends a round, and returns the fleets of which a report was discarded during it.
+    pub(super) fn finish_round(&self) -> BTreeSet<FleetName> {
+        let mut state = self.state.lock();
+        state.spent.clear();
+        std::mem::take(&mut state.overflowed)
     }
 }

@@ -96,7 +96,7 @@ impl Traffic {
             self.merge_until(&mut round, started + REPORT_TIMEOUT);
             round.stop_waiting();
             self.merge_until(&mut round, started + ROUND);
-            round.finish(&self.inbox.take_overflowed());
+            round.finish(&self.inbox.finish_round());
         }
     }
 
@@ -104,6 +104,7 @@ impl Traffic {
         while let Some(delivery) = self.inbox.pop(deadline) {
             let started = Instant::now();
             round.merge(&delivery);
+            self.inbox.charge(&delivery, started.elapsed());
             // Reports get at most half a core, so that pushes do not wait for them on a small machine.
             std::thread::sleep(started.elapsed().min(PAUSE_MAX));
         }

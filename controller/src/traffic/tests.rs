@@ -503,13 +503,30 @@ fn the_reports_of_a_tenant_take_one_turn_and_overflow_only_their_own_queue() {
         push(shared());
     }
 
-    let overflowed = inbox.take_overflowed();
+    let overflowed = inbox.finish_round();
     assert!(!overflowed.contains(&shared()));
     let queued = 356 - overflowed.len();
     let order: Vec<_> = (0..queued).map(|_| inbox.pop(Instant::now() + 60 * SECOND).unwrap().fleet).collect();
     assert_eq!((queued, &order[1], &order[3]), (256 + 15, &shared(), &shared()));
 
     push(gateway("lab", "0"));
-    assert!(inbox.take_overflowed().is_empty());
+    assert!(inbox.finish_round().is_empty());
     assert!(inbox.pop(Instant::now()).is_none(), "a deadline holds while reports wait");
+}
+
+#[test]
+fn reports_that_are_slow_to_merge_get_no_more_time_than_those_of_a_shared_fleet() {
+    let inbox = Inbox::default();
+    for fleet in vec![[gateway("lab", "own"), shared()]; 128].concat() {
+        inbox.push(Delivery { fleet, uid: String::new(), proxy: String::new(), report: ViewReport::default() });
+    }
+
+    let mut of_tenant = 0;
+    for _ in 0..130 {
+        let delivery = inbox.pop(Instant::now() + 60 * SECOND).unwrap();
+        let is_tenant = delivery.fleet != shared();
+        inbox.charge(&delivery, Duration::from_millis(if is_tenant { 100 } else { 1 }));
+        of_tenant += usize::from(is_tenant);
+    }
+    assert_eq!(of_tenant, 2);
 }
