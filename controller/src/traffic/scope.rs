@@ -102,6 +102,15 @@ impl Served {
         self.is_shared || backend.service.as_ref().map_or(backend.address.is_none(), |name| self.names.contains(name))
     }
 
+    /// Removes the pod, and the address unless the fleet has the Service. Naming a pod takes an index of all endpoints
+    /// of its Service, so a tenant's proxy must not choose the Services.
+    pub(super) fn restrict(&self, backend: &mut Backend) {
+        backend.pod = None;
+        if !self.has_backend(backend) {
+            backend.address = None;
+        }
+    }
+
     fn add_resource(&mut self, resource: &ResourceId) {
         self.names.extend(route_policy(resource).map(|policy| policy.to_string()));
         if resource.kind == Kind::Pool

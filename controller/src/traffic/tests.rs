@@ -199,6 +199,28 @@ fn the_proxy_of_a_gateway_adds_nothing_about_what_it_does_not_serve() {
 }
 
 #[test]
+fn the_proxy_of_a_gateway_has_no_pods_looked_up_in_a_service_that_it_does_not_use() {
+    let status = cluster();
+    let mut callers = Callers::default();
+    let failures = callers.ask(ADMIN, Some(scope("lab", &[]))).unwrap();
+    let mut stream = callers.subscribe(ADMIN, scope("lab", &[]), tail(), None).unwrap();
+    let mut script = Script::start(&status, &mut callers);
+
+    let entries = [("lab/own", "10.0.0.1:80"), ("bank/vault", "10.0.0.2:80")].map(|(service, address)| {
+        let backend = json!({ "service": service, "address": address });
+        json!({ "object": "HTTPRoute/lab/own", "count": 1, "backend": backend, "retried": [backend] })
+    });
+    let own = gateway("lab", "own");
+    let id = script.queries[&own].watches[0].id;
+    let report = json!({ "failures": [{ "groups": entries }], "watches": [{ "id": id, "requests": entries }] });
+    script.report(&own, "a", &report);
+    script.round.stop_waiting();
+
+    let text = json!([collected(&failures).failures, ready_frames(&mut stream)]).to_string();
+    assert_eq!(["10.0.0.1", "10.0.0.2"].map(|address| text.matches(address).count()), [3, 0], "{text}");
+}
+
+#[test]
 fn counts_saturate_and_a_response_is_bounded_and_says_what_it_omits() {
     let status = cluster();
     let mut callers = Callers::default();

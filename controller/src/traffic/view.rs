@@ -47,7 +47,7 @@ impl View {
 
         groups.retain(|group| is_allowed(&group.object, scope, served));
         for group in &mut groups {
-            group.backend.pod = None;
+            served.restrict(&mut group.backend);
         }
         self.groups.add(groups);
         self.groups.omit(omitted);
@@ -93,6 +93,12 @@ impl View {
         let Some(served) = self.fleets.get(fleet) else { return };
 
         report.requests.retain(|request| is_allowed(&request.object, &watch.query.scope, served));
+        for request in &mut report.requests {
+            for backend in request.retried.iter_mut().chain([&mut request.backend]) {
+                served.restrict(backend);
+            }
+        }
+
         report.rates.retain(|rates| served.has_backend(&rates.backend));
         for rates in &mut report.rates {
             rates.backend.pod = None;
