@@ -27,13 +27,22 @@ impl Snapshot {
             return Vec::new();
         }
 
+        // Tenants choose the number of both scopes and fragments, so not every pair is compared.
+        let mut by_namespace: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (index, scope) in scopes.iter().enumerate() {
+            by_namespace.entry(&scope.namespace).or_default().push(index);
+        }
+
         // Many routes and pools can share their endpoints.
         let mut backends = vec![BTreeMap::new(); scopes.len()];
         self.router.for_each_fragment(&mut |fragment| {
             let routes = fragment.payload();
             let namespace = routes.series.local().namespace();
+            let Some(indexes) = by_namespace.get(namespace) else { return };
+
             let object = routes.series.local().object();
-            for (_, found) in scopes.iter().zip(&mut backends).filter(|(scope, _)| scope.covers(namespace, object)) {
+            for index in indexes.iter().filter(|index| scopes[**index].covers(namespace, object)) {
+                let found = &mut backends[*index];
                 for pool in routes.by_claim.iter().flatten().flat_map(|route| route.pools()) {
                     found.insert((Arc::clone(&pool.service), Arc::as_ptr(&pool.targets)), Arc::clone(&pool.targets));
                 }
