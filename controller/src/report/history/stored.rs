@@ -8,6 +8,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use translate::FleetName;
 
 use super::{Entry, History, Now};
 use crate::report::Report;
@@ -97,8 +98,9 @@ impl Report {
             own.entry(entry.identity()).or_default().push_back(entry);
         }
 
+        let fleets = self.proxies.fleets.keys().map(|name| (name.to_string(), name)).collect();
         let mut merged = Vec::new();
-        for mut entry in stored.into_iter().filter_map(|stored| self.restored_entry(stored, now)) {
+        for mut entry in stored.into_iter().filter_map(|stored| self.restored_entry(stored, &fleets, now)) {
             let own_copy = own.get_mut(&entry.identity()).and_then(VecDeque::pop_front);
             // This replica knows with which version it has published the change.
             if let Some(own_copy) = own_copy
@@ -118,8 +120,13 @@ impl Report {
         }
     }
 
-    /// Returns `None` if the time of the entry is invalid.
-    fn restored_entry(&self, stored: StoredEntry, (time, now_us): Now) -> Option<Entry> {
+    /// Returns `None` if the time of the entry is invalid. `fleets` has all fleets by the name that entries use.
+    fn restored_entry(
+        &self,
+        stored: StoredEntry,
+        fleets: &HashMap<String, &FleetName>,
+        (time, now_us): Now,
+    ) -> Option<Entry> {
         let StoredEntry { mut entry, is_pending, local_effects } = stored;
         let changed_at: Timestamp = entry.record.time.parse().ok()?;
         entry.at_us = now_us.cast_signed() - (time.as_microsecond() - changed_at.as_microsecond());
@@ -129,8 +136,8 @@ impl Report {
         }
 
         // Versions differ between replicas, but the current version includes the change.
-        for (name, fleet) in &self.proxies.fleets {
-            if is_pending && entry.record.fleets.contains(&name.to_string()) {
+        for name in entry.record.fleets.iter().filter_map(|name| fleets.get(name).copied()) {
+            if is_pending && let Some(fleet) = self.proxies.fleets.get(name) {
                 entry.awaited.push((name.clone(), fleet.version, fleet.roots.newest()));
             }
         }
@@ -141,7 +148,6 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use status::{ChangeRecord, Effect};
-    use translate::FleetName;
 
     use super::*;
     use crate::report::history::{ENTRIES_MAX, Query};
