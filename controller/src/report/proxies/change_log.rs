@@ -12,8 +12,10 @@ use push::{Prefix, Version};
 
 use crate::telemetry::timeline::{Lane, Missing};
 
-/// The number of changes kept per fleet.
+/// The number of changes kept per shared fleet.
 pub(super) const KEPT_CHANGES: usize = 4_096;
+/// Tenants choose the number of Gateway fleets, and one Service can change all of them.
+pub(super) const KEPT_GATEWAY_CHANGES: usize = 256;
 
 /// A publication that changed the configuration, the endpoints or both.
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +71,8 @@ pub(in crate::report) struct ChangeLog {
 }
 
 impl ChangeLog {
-    pub(super) fn published(&mut self, published: &Published, now_us: u64) {
+    /// Adds a change, and keeps the latest `kept`.
+    pub(super) fn published(&mut self, published: &Published, kept: usize, now_us: u64) {
         let mut change = Change {
             version: published.version,
             member_version: published.member_version,
@@ -87,7 +90,7 @@ impl ChangeLog {
             change.version = last.version;
         }
 
-        if self.changes.len() == KEPT_CHANGES {
+        if self.changes.len() == kept {
             self.changes.pop_front();
         }
         self.changes.push_back(change);

@@ -22,6 +22,7 @@ use translate::{FleetName, ObjectId};
 use super::Report;
 use crate::fleets::declared::Workload;
 use agents::{Agent, ExpectedPods};
+use change_log::{KEPT_CHANGES, KEPT_GATEWAY_CHANGES};
 use lag_history::LagHistory;
 use version_times::VersionTimes;
 
@@ -156,7 +157,8 @@ impl Report {
         fleet.member_versions.insert(published.member_version, now_us);
         // Generation 0 only announces an epoch before the initial sync.
         if published.version.generation > 0 {
-            fleet.lag.changes.published(published, now_us);
+            let kept = if name.gateway().is_some() { KEPT_GATEWAY_CHANGES } else { KEPT_CHANGES };
+            fleet.lag.changes.published(published, kept, now_us);
             fleet.roots.published(&published.root);
             for object in objects.iter() {
                 fleet.roots.object_changed(object);

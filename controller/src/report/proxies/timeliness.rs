@@ -65,6 +65,7 @@ mod tests {
         let mut log = ChangeLog::default();
         log.published(
             &Published { version, root, member_version: 0, member_root: root, missing_secrets: Vec::new() },
+            1,
             0,
         );
         timeliness.start(log.latest_mut().unwrap());

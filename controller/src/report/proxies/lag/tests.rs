@@ -178,6 +178,13 @@ fn a_reconnect_keeps_the_oldest_change_however_many_follow_and_whatever_hello_sa
     }
 }
 
+#[test]
+fn the_fleet_of_a_gateway_keeps_few_changes() {
+    let mut replica = Replica::of(FleetName::new("lab", "gateway_web_0123456789"));
+    (1..1_000).for_each(|root| replica.change(Lane::Members, root));
+    assert_eq!(replica.fleet().lag.changes.clone().all_after(Lane::Members, first(Lane::Members)).count(), 256);
+}
+
 fn first(lane: Lane) -> Position {
     if lane == Lane::Members { Position::Members(0) } else { Position::Configuration(Version::default()) }
 }
