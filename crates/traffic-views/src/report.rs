@@ -71,6 +71,8 @@ pub struct FailureGroup {
 impl FailureGroup {
     /// The reason if the backend itself responded with a 5xx status, or with a gRPC status other than `OK`.
     pub const BACKEND: &str = "backend_error";
+    /// The reason if the client left while it waited for the backend's response head.
+    pub const CLIENT_CLOSED: &str = "client_closed";
     /// The reason if nothing failed, but the backend took at least [`crate::SLOW_MS`] for its response head.
     pub const SLOW: &str = "slow";
 }
@@ -122,6 +124,15 @@ impl FailingObject {
     pub const LISTED_MAX: usize = 20;
     /// Keeps the objects of one team from displacing those of all others.
     const PER_NAMESPACE_MAX: usize = 5;
+
+    /// Returns whether a result of [`FailingObject::worst`] has reached a limit.
+    pub fn may_omit(worst: &[FailingObject]) -> bool {
+        let is_namespace_full = |entry: &FailingObject| {
+            let of_namespace = worst.iter().filter(|other| other.namespace() == entry.namespace());
+            of_namespace.count() >= FailingObject::PER_NAMESPACE_MAX
+        };
+        worst.len() >= FailingObject::LISTED_MAX || worst.iter().any(is_namespace_full)
+    }
 
     /// Returns the objects that fail most, the worst first.
     pub fn worst(mut objects: Vec<FailingObject>) -> Vec<FailingObject> {

@@ -22,7 +22,7 @@ fn record_end(record: &mut RequestRecord, bytes: u64, end: BodyEnd) {
     record.set_sent(bytes, end);
     if end == BodyEnd::Aborted {
         record.telemetry().metrics.responses_aborted.inc();
-        record.explain("the response was aborted");
+        record.set_aborted();
     }
 }
 

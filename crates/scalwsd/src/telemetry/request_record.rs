@@ -249,9 +249,22 @@ impl RequestRecord {
 
         let is_timeout = matches!(error, BodyError::TimedOut);
         self.body_failure = Some(if is_timeout { Reason::UpstreamTimeout } else { Reason::UpstreamError });
+        if is_timeout {
+            self.explain("the route's request timeout or read timeout has ended the response body");
+        } else {
+            self.explain(format!("the response body of the endpoint broke off: {error}"));
+        }
+
         if self.is_grpc {
             let status = if is_timeout { GrpcStatus::DEADLINE_EXCEEDED } else { GrpcStatus::INTERNAL };
             self.backend_grpc_status.get_or_insert(status);
+        }
+    }
+
+    /// Records that the response has ended early, unless [`Self::set_body_error`] has explained that.
+    pub fn set_aborted(&mut self) {
+        if self.body_failure.is_none() {
+            self.explain("the response was aborted");
         }
     }
 

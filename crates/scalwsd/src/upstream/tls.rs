@@ -146,8 +146,10 @@ fn reason(error: &std::io::Error) -> String {
         that, into the fleet setting tenancy.subrequestCAs";
     // The error may contain names from the member's certificate.
     let text = config::text::sanitize(&error.to_string(), 300);
-    let Some(Error::InvalidCertificate(why)) = error.get_ref().and_then(|inner| inner.downcast_ref()) else {
-        return text;
+    let why = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(Error::InvalidCertificate(why)) => why,
+        Some(Error::InvalidMessage(_)) => return format!("{text}; check that this port speaks TLS"),
+        _ => return text,
     };
     match why {
         NotValidForName | NotValidForNameContext { .. } => {

@@ -14,7 +14,7 @@ pub(crate) const ACCEPT: &str = "HTTP/1.1 101 Switching Protocols\r\nConnection:
                       Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\nSec-WebSocket-Protocol: chat\r\n\r\n";
 
 /// Starts a member that sends `response` and then echoes bytes in uppercase.
-async fn member(response: &'static str) -> String {
+pub(crate) async fn member(response: &'static str) -> String {
     let script = move |_, mut stream: TcpStream| async move {
         let head = read_head(&mut stream).await;
         assert!(head.to_lowercase().contains("\r\nupgrade: websocket\r\n"), "{head}");

@@ -13,6 +13,7 @@ use traffic_views::{FailureGroup, Failures, Filter, Query, Report, SLOW_MS, Scop
 use crate::backend::{Backend, read_head, refusing, responding, scripted};
 use crate::client::{H2, connect, get, raw, read_reply, send, until};
 use crate::fixture::{Edit, Fixture, act, claims, forward_to, fragment, fragment_id, host, pool, pool_name, put};
+use crate::upgrades::{ACCEPT, UPGRADE_REQUEST, member};
 
 /// Queries the admin API of a fixture.
 pub(crate) struct Observer<'a> {
@@ -85,7 +86,7 @@ async fn each_failure_has_its_reason_endpoint_and_cause_without_the_access_log()
         ("reset", resetting().await, "reset upstream_error 502 x2", "closed before the end of the head"),
         ("port", refusing(), "port upstream_connect 502 x2", "Connection refused"),
         ("error", with_status(500).await, "error backend_error 500 x2", ""),
-        ("cut", truncating, "cut upstream_error 200 x2", "aborted"),
+        ("cut", truncating, "cut upstream_error 200 x2", "the response body of the endpoint broke off"),
     ];
     for (name, address, ..) in &cases {
         fixture.serve(name, &[address], |forward| forward.retries = 0).await;
@@ -192,7 +193,7 @@ async fn an_endpoint_that_retries_hide_shows_in_every_view_and_then_as_ejected()
 }
 
 #[tokio::test]
-async fn a_late_response_head_is_slow_even_if_the_client_gives_up_but_not_after_a_slow_upload() {
+async fn a_late_response_head_is_slow_but_not_after_a_slow_upload() {
     let mut fixture = Fixture::new().await;
     let backend = Backend::start("a").await;
     let mut streams = Vec::new();
@@ -213,8 +214,41 @@ async fn a_late_response_head_is_slow_even_if_the_client_gives_up_but_not_after_
     drop(streams);
     assert_eq!(
         summary(&Observer::of(&fixture).await.failures("t", &[]).await),
-        ["hung slow 499 x1", "late slow 200 x1"]
+        ["hung client_closed 499 x1", "late slow 200 x1"]
     );
+}
+
+#[tokio::test]
+async fn an_endpoint_that_hangs_is_named_however_soon_its_client_gives_up() {
+    let mut fixture = Fixture::new().await;
+    let backend = Backend::start("a").await;
+    fixture.serve("hung", &[&backend.address], |_| {}).await;
+    let mut observer = Observer::of(&fixture).await;
+    observer.watch(1, "t", Subject::Rates).await;
+
+    let mut stream = connect(fixture.http).await;
+    stream.write_all(b"GET /hang HTTP/1.1\r\nHost: hung\r\n\r\n").await.unwrap();
+    until(|| backend.requests() == 1).await;
+    drop(stream);
+
+    let failures = observer.failures("t", &[]).await;
+    assert_eq!(summary(&failures), ["hung client_closed 499 x1"]);
+    assert_eq!(failures.groups[0].backend.address, backend.address.parse().ok());
+    assert_eq!(observer.watch(1, "t", Subject::Rates).await.rates[0].errors, 1);
+    let query = Query { failing_objects: true, ..Query::default() };
+    assert_eq!(observer.report(&query).await.unwrap().failing_objects, []);
+}
+
+#[tokio::test]
+async fn a_tunnel_that_times_out_shows_its_cause_in_a_watch() {
+    let mut fixture = Fixture::new().await;
+    fixture.serve("a.example", &[&member(ACCEPT).await], |forward| forward.timeouts.idle_ms = Some(500)).await;
+    let mut observer = Observer::of(&fixture).await;
+    observer.watch(1, "t", all_requests()).await;
+
+    raw(fixture.http, UPGRADE_REQUEST.as_bytes()).await;
+    let requests = observer.watch(1, "t", all_requests()).await.requests;
+    assert_eq!((requests[0].status, requests[0].cause.as_deref()), (101, Some("idle timeout after 500 ms")));
 }
 
 #[tokio::test]

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use http::StatusCode;
 use router::Reason;
 use traffic_views::{FailureGroup, SLOW_MS};
 
-use super::RequestRecord;
+use super::{CLIENT_CLOSED_REQUEST, RequestRecord};
 use crate::clock;
 use crate::protocol::body::Stage;
 use crate::telemetry::GrpcStatus;
@@ -21,7 +22,7 @@ impl RequestRecord {
     /// Returns `false` for an ordinary request that nobody watches. Every request pays for this, and for no more.
     pub(super) fn may_concern_views(&self, sample: &Sample) -> bool {
         self.reason.is_some()
-            || sample.status >= 500
+            || sample.status >= CLIENT_CLOSED_REQUEST
             || self.tries > 1
             || self.body_failure.is_some()
             || sample.upstream.is_some_and(|upstream| upstream >= SLOW)
@@ -41,7 +42,9 @@ impl RequestRecord {
         let now_ms = clock::now_ms();
         let latency = self.backend_latency(sample, now_ms);
         let reason = self.reason_in_views();
-        let shows_cause = reason.is_some() && !self.is_cause_foreign && !self.uses_error_backend;
+        // A tunnel has no reason code, but may have been reset or have timed out.
+        let has_cause = reason.is_some() || self.status == Some(StatusCode::SWITCHING_PROTOCOLS);
+        let shows_cause = has_cause && !self.is_cause_foreign && !self.uses_error_backend;
         let outcome = Outcome {
             address: if self.uses_error_backend { None } else { self.member },
             status: Some(sample.status),
@@ -103,7 +106,12 @@ impl RequestRecord {
             return Some(Failure { reason: FailureGroup::BACKEND, class });
         }
 
-        if backend_latency? >= SLOW { Some(Failure { reason: FailureGroup::SLOW, class: Class::Slow }) } else { None }
+        // An endpoint that hangs has no other symptom if its clients give up before the route's timeout.
+        let latency = backend_latency?;
+        if self.status.is_none() && !self.has_client_left() {
+            return Some(Failure { reason: FailureGroup::CLIENT_CLOSED, class: Class::ClientError });
+        }
+        if latency >= SLOW { Some(Failure { reason: FailureGroup::SLOW, class: Class::Slow }) } else { None }
     }
 
     fn is_cancelled(&self) -> bool {
