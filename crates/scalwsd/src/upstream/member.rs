@@ -58,7 +58,7 @@ pub enum ConnectError {
         why: String,
     },
     /// The TLS handshake failed.
-    #[error("TLS handshake with {address} (server name {name}) failed: {why}")]
+    #[error("TLS handshake with {address} (server name {name:?}) failed: {why}")]
     Tls {
         /// The member's address.
         address: SocketAddr,

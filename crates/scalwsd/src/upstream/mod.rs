@@ -131,6 +131,11 @@ impl SendError {
         self.status
     }
 
+    /// The name is quoted, because it can come from a provider's metadata or from a Service of another namespace.
+    pub(crate) fn unresolved(name: &str) -> SendError {
+        SendError { why: format!("{name:?} does not resolve to an allowed address"), ..SendError::no_member() }
+    }
+
     fn no_member() -> SendError {
         SendError::new(Reason::NoEndpoints, StatusCode::SERVICE_UNAVAILABLE, "the Service has no ready endpoint")
     }
@@ -214,11 +219,7 @@ impl Pool {
 
         let has_destination = pin!(tokio::time::timeout_at(deadline, self.has_destination()));
         if charge.unless_evicted(has_destination).await.ok_or_else(SendError::evicted)? != Ok(true) {
-            let mut error = SendError::no_member();
-            if let Some(name) = self.targets.authority() {
-                error.why = format!("{name} does not resolve to an allowed address");
-            }
-            return Err(error);
+            return Err(self.targets.authority().map_or_else(SendError::no_member, SendError::unresolved));
         }
         let headers = request.headers_mut();
         // Any other length is replaced with that of the body.

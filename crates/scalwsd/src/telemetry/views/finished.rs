@@ -181,6 +181,18 @@ fn without_quoted_text(cause: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::upstream::SendError;
+    use crate::upstream::member::ConnectError;
+
+    #[test]
+    fn no_name_of_a_server_stays_in_a_cause() {
+        let address = SocketAddr::from(([127, 0, 0, 1], 443));
+        let handshake = ConnectError::Tls { address, name: "secret.test".to_owned(), why: String::new() };
+        for error in [SendError::from(handshake), SendError::unresolved("secret.test:443")] {
+            assert!(error.to_string().contains("secret.test"), "{error}");
+            assert!(!without_quoted_text(&error.to_string()).contains("secret"), "{error}");
+        }
+    }
 
     #[test]
     fn no_quoted_text_stays_in_a_cause() {
