@@ -122,7 +122,8 @@ impl Recorder {
             };
             let mut causes = BTreeMap::new();
             for effect in effects {
-                let causes = causes.entry(effect.object.clone()).or_insert_with(|| self.causes(&effect.object));
+                let key = (effect.object.clone(), effect.host.is_empty());
+                let causes = causes.entry(key).or_insert_with(|| self.causes(&effect));
                 if causes.is_empty() {
                     self.add_tenancy_effect(&name, &effect);
                 }
@@ -176,19 +177,36 @@ impl Recorder {
         }
     }
 
-    /// Returns the changed objects that may have changed the configuration of `object`.
-    fn causes(&self, object: &str) -> Vec<ObjectId> {
-        let id = parse_object(object);
-        let namespace = status::namespace_of(object);
+    /// Returns the changed objects that may have had an effect.
+    fn causes(&self, effect: &Effect) -> Vec<ObjectId> {
+        let id = parse_object(&effect.object);
+        let namespace = status::namespace_of(&effect.object);
         if let Some(id) = id.filter(|id| self.entries.contains_key(id)) {
             // New settings reach the proxies later or never, which the entries of the rollout tell.
             return Vec::from_iter(Some(id).filter(|id| id.kind() != ObjectKind::ProxyFleet));
         }
-        let others = || self.entries.keys().filter(|id| id.kind() != ObjectKind::ProxyFleet);
-        let nearby: Vec<_> =
-            others().filter(|id| &*id.key().namespace == namespace).take(CAUSES_MAX).cloned().collect();
-        if nearby.is_empty() { others().take(CAUSES_MAX).cloned().collect() } else { nearby }
+
+        let mut causes: Vec<_> = self.entries.keys().filter(|id| id.kind() != ObjectKind::ProxyFleet).collect();
+        prefer(&mut causes, |id| &*id.key().namespace == namespace);
+        // Ingresses and routes affect each other through their hosts. A policy, pool or certificate has no host, and
+        // changes with the Secret, ConfigMap or Service that it is made from.
+        if effect.host.is_empty() {
+            prefer(&mut causes, |id| !defines_routes(id.kind()));
+        }
+        causes.into_iter().take(CAUSES_MAX).cloned().collect()
     }
+}
+
+/// Keeps only the likely causes, unless there are none.
+fn prefer(causes: &mut Vec<&ObjectId>, is_likely: impl Fn(&ObjectId) -> bool) {
+    if causes.iter().any(|id| is_likely(id)) {
+        causes.retain(|id| is_likely(id));
+    }
+}
+
+fn defines_routes(kind: ObjectKind) -> bool {
+    use ObjectKind::{GrpcRoute, HttpRoute, Ingress, TcpRoute, TlsRoute, UdpRoute};
+    matches!(kind, Ingress | HttpRoute | GrpcRoute | TlsRoute | TcpRoute | UdpRoute)
 }
 
 /// Returns the fragments of the first objects that use some resources.
@@ -206,4 +224,30 @@ fn fragments_of_users<'a>(
         .take(USERS_MAX)
         .map(|(_, id)| id.clone())
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns those of the changed objects to which an effect on `Ingress/app/basic` is attributed.
+    fn causes(changed: &[&str], host: &str) -> Vec<String> {
+        let entries = changed.iter().map(|object| (parse_object(object).unwrap(), Entry::default())).collect();
+        let recorder = Recorder { entries, ..Recorder::default() };
+        let effect = Effect { object: "Ingress/app/basic".to_owned(), host: host.to_owned(), ..Effect::default() };
+        recorder.causes(&effect).iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn a_changed_policy_is_attributed_to_the_secret_and_not_to_simultaneous_edits() {
+        let changed = ["Ingress/app/expired", "HTTPRoute/app/web", "Secret/app/users", "Secret/other/users"];
+        assert_eq!(causes(&changed, ""), ["Secret/app/users"]);
+    }
+
+    #[test]
+    fn another_ingress_can_change_a_host_also_from_another_namespace() {
+        let canary = ["Ingress/app/canary", "Service/app/canary"];
+        assert_eq!(causes(&canary, "app.test"), canary);
+        assert_eq!(causes(&["Ingress/other/web"], "app.test"), ["Ingress/other/web"]);
+    }
 }
