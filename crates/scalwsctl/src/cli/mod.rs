@@ -182,17 +182,17 @@ Exit codes: 0 success, 1 the controller is unreachable, or no fleet matches.")]
     #[command(after_help = "\
 Refreshes every second and reconnects if the leader changes. Arrow keys select an agent or scroll; q quits.
 
-With OBJECT, the pods with the most errors come first, then the slowest. Latency is the time until the response head, \
-and a retried attempt counts as an error. The row `(none)` has the requests that reached no pod. Without a terminal, \
-it prints one table at the end of --window.
+With OBJECT or -n, the pods with the most errors come first, then the slowest. Latency is the time until the response \
+head, and its percentiles are estimates that are at most a fifth too high. A retried attempt counts as an error. The \
+row `(none)` has the requests that reached no pod. Without a terminal, it prints one table at the end of --window.
 
 Examples:
   scalwsctl top
   scalwsctl top --state STATEDIR
   scalwsctl top ingress/web -n shop
-  scalwsctl top namespace/shop --window 5s -o json
+  scalwsctl top -n shop --window 5s -o json
 
-Exit codes: 0 quit or printed, 1 neither OBJECT nor a terminal, the object is not found, or the controller is \
+Exit codes: 0 quit or printed, 1 no terminal for the agents, the object is not found, or the controller is \
 unreachable at startup.")]
     Top(TopArguments),
     /// Check an installation: RBAC, CRDs, pods, certificates, connectivity, versions, failing requests.

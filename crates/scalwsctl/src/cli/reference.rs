@@ -96,6 +96,13 @@ impl Scope {
             return Ok(Scope { namespace: name(flag.unwrap_or(otherwise))?, object: None });
         }
 
+        if let [first, second] = words
+            && first.contains('/')
+            && second.contains('/')
+        {
+            return Err(format!("{first:?} and {second:?} are two objects; name one, or namespace/NAME"));
+        }
+
         let text = words.join("/");
         if let Some((kind, namespace)) = text.split_once('/')
             && matches!(kind.to_ascii_lowercase().as_str(), "namespace" | "namespaces" | "ns")
@@ -165,6 +172,7 @@ mod tests {
             assert!(scope(bad, None).is_err(), "{bad}");
         }
         assert!(scope("ns/shop", Some("blog")).unwrap_err().contains("conflicts with -n"));
+        assert!(scope("ingress/web ingress/ok", None).unwrap_err().contains("are two objects"));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 use ipnet::IpNet;
 use traffic_views::Filter;
 
@@ -58,16 +58,16 @@ pub struct FilterArguments {
     #[arg(long)]
     errors: bool,
     /// Requests that took at least this time, such as `500ms`.
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = min_duration)]
     min_duration: Option<Duration>,
-    /// Paths that begin with this text, such as `/api`.
+    /// Paths that begin with this text, such as `/api`, as the client sent them: `/caf%C3%A9` for `/café`.
     #[arg(long, value_name = "PREFIX", value_parser = path_prefix)]
     path: Option<String>,
     /// The client's address, or a range such as `10.0.0.0/8`.
     #[arg(long, value_name = "CIDR", value_parser = client)]
     client: Option<IpNet>,
     /// The request with this ID.
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = request_id)]
     request_id: Option<String>,
 }
 
@@ -88,18 +88,19 @@ impl FilterArguments {
 
 /// Arguments of `scalwsctl top`.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("scope").args(["object", "namespace"]).multiple(true))]
 pub struct TopArguments {
-    /// An Ingress or a route, as for `why`, or namespace/NAME [default: show the agents].
+    /// An Ingress or a route, as for `why`, or namespace/NAME [default: the namespace of -n, or else the agents].
     #[arg(value_name = "OBJECT", num_args = 0..=2)]
     pub object: Vec<String>,
     /// Namespace of the object [default: the context's namespace, or `default`].
-    #[arg(short, long, value_name = "NS", value_parser = reference::name, requires = "object")]
+    #[arg(short, long, value_name = "NS", value_parser = reference::name)]
     pub namespace: Option<String>,
     /// The time that the figures of OBJECT cover, from 2s to 10m.
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = window, requires = "object")]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = window, requires = "scope")]
     pub window: Duration,
     /// Output format for OBJECT; `json` and `yaml` print once, also on a terminal.
-    #[arg(short, long, value_enum, default_value_t, requires = "object")]
+    #[arg(short, long, value_enum, default_value_t, requires = "scope")]
     pub output: Format,
     /// The controller to query.
     #[command(flatten)]
@@ -118,6 +119,24 @@ fn statuses(text: &str) -> Result<RangeInclusive<u16>, String> {
         (Ok(first @ 100..=999), Ok(last @ 100..=999)) if first <= last => Ok(first..=last),
         _ => Err("expected a status, a class or a range, such as 429, 5xx or 500-504".to_owned()),
     }
+}
+
+/// A bare number would be in seconds, although it usually means milliseconds here.
+fn min_duration(text: &str) -> Result<Duration, String> {
+    if text.parse::<u64>().is_ok() {
+        return Err("expected a duration with a unit, such as 500ms or 2s".to_owned());
+    }
+    duration(text)
+}
+
+/// The proxy replaces any other ID, so no request could match.
+fn request_id(text: &str) -> Result<String, String> {
+    if !(1..=128).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err("expected 1 to 128 visible ASCII characters without spaces, such as order-17; \
+                    the proxy replaces any other ID"
+            .to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 fn path_prefix(text: &str) -> Result<String, String> {
@@ -173,9 +192,10 @@ mod tests {
 
     #[test]
     fn an_invalid_value_is_named_with_an_example() {
-        let cases: [(&str, &[&str]); 7] = [
+        let cases: [(&str, &[&str]); 8] = [
             ("tail --status", &["5x", "xx", "0xx", "55xx", "99", "1000", "504-500", "500-", "4xx-5xx", "é"]),
-            ("tail --min-duration", &["fast", "25h"]),
+            ("tail --min-duration", &["fast", "25h", "500"]),
+            ("tail --request-id", &["", "é", &"a".repeat(129)]),
             ("tail --path", &["api", "/api?id=1"]),
             ("tail --client", &["10.0.0", "10.0.0.0/33", "host"]),
             ("tail --limit", &["0", "all"]),
@@ -191,9 +211,18 @@ mod tests {
     }
 
     #[test]
-    fn the_flags_of_top_need_an_object() {
-        assert!(parse("top").is_ok());
-        for flag in ["-n shop", "-o json", "--window 5s"] {
+    fn a_request_id_is_accepted_only_if_the_proxy_keeps_it() {
+        assert!(request_id(&"\"".repeat(128)).is_ok());
+        assert!(request_id("my id").is_err());
+    }
+
+    #[test]
+    fn the_flags_of_top_need_an_object_or_a_namespace() {
+        for line in ["top", "top -n shop", "top ingress/web -n shop"] {
+            assert!(parse(line).is_ok(), "{line}");
+        }
+        for flag in ["-o json", "--window 5s"] {
+            assert!(parse(&format!("top -n shop {flag}")).is_ok(), "{flag}");
             assert!(parse(&format!("top {flag}")).unwrap_err().contains("OBJECT"), "{flag}");
             assert!(parse(&format!("top ingress/web {flag}")).is_ok(), "{flag}");
         }

@@ -21,12 +21,14 @@ pub(crate) fn render(view: &RecentFailures, subject: &str, now: SystemTime, wide
 
     let mut out = String::new();
     if !groups.is_empty() {
-        out += &paint.strong(&format!("Failures in {}", traffic::failure_window()).to_uppercase());
+        out += &paint.strong(&format!("Failed and slow requests in {}", traffic::failure_window()).to_uppercase());
         out += &format!("\n{}", table(&groups, subject, now, paint));
     } else if failures.omitted == 0 && view.coverage.responded > 0 {
         // The requests that a policy denies count for their route.
         let noun = if subject.starts_with("RoutePolicy/") { "login callback" } else { "request" };
-        out += &format!("No {noun} failed or was slow in {}.\n", traffic::failure_window());
+        let is_partial = view.coverage.responded < view.coverage.proxies;
+        let extent = if is_partial { " on the proxies that responded" } else { "" };
+        out += &format!("No {noun} failed or was slow in {}{extent}.\n", traffic::failure_window());
     } else if failures.omitted == 0 {
         out += "Recent failures are unknown.\n";
     }
@@ -34,7 +36,7 @@ pub(crate) fn render(view: &RecentFailures, subject: &str, now: SystemTime, wide
     for ejection in failures.ejections.iter().take(listed) {
         let backend = traffic::backend(&ejection.backend);
         let all = traffic::proxies(view.coverage.responded);
-        let line = format!("{backend} on {} of {all} ({})", ejection.proxies, ejection.reason);
+        let line = format!("{backend} on {} of {all}, after {}", ejection.proxies, ejection_cause(&ejection.reason));
         out += &format!("{}: {}\n", paint.bad("Ejected"), sanitize(&line));
     }
 
@@ -42,17 +44,26 @@ pub(crate) fn render(view: &RecentFailures, subject: &str, now: SystemTime, wide
     if unlisted > 0 {
         out += &format!("and {unlisted} more (-o wide)\n");
     }
-    for note in notes(view) {
+    for note in notes(view, subject) {
         out += &format!("{}: {note}\n", paint.warn("Note"));
     }
     out
+}
+
+fn ejection_cause(reason: &str) -> String {
+    match reason {
+        "timeout" => "repeated timeouts".to_owned(),
+        "reset" => "connections that ended without a valid response".to_owned(),
+        "5xx" => "repeated 5xx responses".to_owned(),
+        other => format!("failures with the reason {other}"),
+    }
 }
 
 fn is_denial(group: &FailureGroup) -> bool {
     matches!(group.status, Some(400..500)) && group.grpc_status.is_none()
 }
 
-/// Renders a row for each group, with its example on the next line.
+/// Renders a row for each group, with its latest example on the next line.
 fn table(groups: &[&FailureGroup], subject: &str, now: SystemTime, paint: Paint) -> String {
     let with_objects = groups.iter().any(|group| group.object != subject);
     let rows: Vec<_> = groups.iter().map(|group| row(group, with_objects, now)).collect();
@@ -61,7 +72,7 @@ fn table(groups: &[&FailureGroup], subject: &str, now: SystemTime, paint: Paint)
     let mut lines = table.lines();
     let mut out = format!("{}\n", lines.next().unwrap_or_default());
     for (line, group) in lines.zip(groups) {
-        out += &format!("{line}\n       {}\n", sanitize(&example(group)));
+        out += &format!("{line}\n       latest: {}\n", sanitize(&example(group)));
     }
     out
 }
@@ -100,8 +111,8 @@ fn example(group: &FailureGroup) -> String {
 }
 
 /// Says what the view lacks.
-fn notes(view: &RecentFailures) -> Vec<String> {
-    let mut notes = traffic::missing_proxies(view.coverage);
+fn notes(view: &RecentFailures, subject: &str) -> Vec<String> {
+    let mut notes = traffic::coverage_notes(view.coverage, subject);
     if view.failures.omitted > 0 {
         notes.push(format!(
             "the proxies had no room for {} more; `scalwsctl tail` shows new ones",
@@ -152,21 +163,21 @@ mod tests {
         let ejections = json!([{ "backend": pod, "reason": "reset", "proxies": 1 }]);
 
         let expected = "\
-FAILURES IN THE LAST 10 MINUTES
+FAILED AND SLOW REQUESTS IN THE LAST 10 MINUTES
 COUNT  LATEST    STATUS         REASON            BACKEND
 9      3.0s ago  502            upstream_error    web-1 (10.0.0.1:8080)
-       reset; path /a, request ID r1
+       latest: reset; path /a, request ID r1
 7      3.0s ago  retried        upstream_connect  web-1 (10.0.0.1:8080)
-       refused; path /a, request ID r1
+       latest: refused; path /a, request ID r1
 4      3.0s ago  200            slow              web-1 (10.0.0.1:8080)
-       took 3.0s; path /a, request ID r1
+       latest: took 3.0s; path /a, request ID r1
 3      3.0s ago  503            no_endpoints      shop/api
-       path /a, request ID r1
+       latest: path /a, request ID r1
 2      3.0s ago  gRPC INTERNAL  backend_error     [::1]:90
-       the backend itself responded with this status; path /a, request ID r1
+       latest: the backend itself responded with this status; path /a, request ID r1
 500    3.0s ago  429            rate
-       a rate limit; path /a, request ID r1
-Ejected: web-1 (10.0.0.1:8080) on 1 of 2 proxies (reset)
+       latest: a rate limit; path /a, request ID r1
+Ejected: web-1 (10.0.0.1:8080) on 1 of 2 proxies, after connections that ended without a valid response
 ";
         let view = json!({ "groups": groups, "ejections": ejections, "coverage": coverage(2, 2, 2) });
         assert_eq!(rendered(view, false), expected);
@@ -176,8 +187,18 @@ Ejected: web-1 (10.0.0.1:8080) on 1 of 2 proxies (reset)
     fn only_proxies_that_responded_can_say_that_nothing_failed() {
         let text = |coverage| rendered(json!({ "coverage": coverage }), false);
         assert_eq!(text(coverage(2, 2, 2)), "No request failed or was slow in the last 10 minutes.\n");
+        for partial in [coverage(2, 2, 1), coverage(2, 1, 1)] {
+            assert!(text(partial).contains(" 10 minutes on the proxies that responded.\nNote: "));
+        }
         assert_eq!(text(coverage(2, 2, 0)), "Recent failures are unknown.\nNote: 2 of 2 proxies did not respond\n");
         assert_eq!(text(coverage(0, 0, 0)), "Recent failures are unknown.\nNote: no proxy serves these requests\n");
+    }
+
+    #[test]
+    fn a_namespace_that_no_proxy_serves_may_be_misspelled() {
+        let view = serde_json::from_value(json!({ "coverage": coverage(0, 0, 0) })).unwrap();
+        let text = render(&view, "namespace shpo", SystemTime::now(), false, Paint::plain());
+        assert!(text.ends_with("no proxy serves an Ingress or a route of namespace shpo; check the name\n"), "{text}");
     }
 
     #[test]

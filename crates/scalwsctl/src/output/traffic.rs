@@ -25,12 +25,21 @@ pub(crate) fn backend(backend: &Backend) -> String {
     }
 }
 
+/// Says that no proxy serves `subject`, or which proxies its view lacks.
+pub(crate) fn coverage_notes(coverage: Coverage, subject: &str) -> Vec<String> {
+    if coverage.proxies > 0 {
+        return missing_proxies(coverage);
+    }
+    // A misspelled object is an error, but the leader cannot tell a misspelled namespace from an empty one.
+    if subject.starts_with("namespace ") {
+        return vec![format!("no proxy serves an Ingress or a route of {subject}; check the name")];
+    }
+    vec!["no proxy serves these requests".to_owned()]
+}
+
 /// Says which proxies a view lacks. The list is empty if the view has all of them.
 pub(crate) fn missing_proxies(coverage: Coverage) -> Vec<String> {
     let mut notes = Vec::new();
-    if coverage.proxies == 0 {
-        notes.push("no proxy serves these requests".to_owned());
-    }
     if coverage.asked < coverage.proxies {
         notes.push(format!(
             "asked {} of {}; the others are outside the sample, disconnected or of an older release",

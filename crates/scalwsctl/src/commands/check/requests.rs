@@ -32,6 +32,9 @@ pub(super) fn evaluate(fetched: &Fetched<FailingObjects>, target: &Target) -> Ve
     let mut findings: Vec<_> = view.objects.iter().map(|object| failing(object, target)).collect();
     if let Some(first) = findings.first_mut() {
         first.message += &missing;
+        if FailingObject::may_omit(&view.objects) {
+            first.message += "; more objects may fail than are listed, see `scalwsctl why namespace/NAME`";
+        }
     }
     let window = traffic::failure_window();
     CHECK.or_ok(findings, format!("no request failed because of a proxy or a backend in {window}{missing}"))
@@ -73,6 +76,21 @@ warning  requests      Ingress/a/b; id\u{fffd}: 9 requests failed in the last 10
 Passed with 2 warnings.
 ";
         assert_eq!(render(&findings, false, Paint::plain()), expected);
+    }
+
+    #[test]
+    fn a_list_that_has_reached_a_limit_says_so() {
+        let says_so = |objects: &[&str]| {
+            let findings = evaluate(&view(objects, 2), &Target::Up("s".into()));
+            render(&findings, false, Paint::plain()).contains("more objects may fail")
+        };
+        assert!(says_so(&["Ingress/shop/web"; 5]));
+        assert!(!says_so(&["Ingress/shop/web"; 4]));
+
+        let spread: Vec<_> = (0..20).map(|number| format!("Ingress/team-{number}/web")).collect();
+        let spread: Vec<_> = spread.iter().map(String::as_str).collect();
+        assert!(says_so(&spread));
+        assert!(!says_so(&spread[1..]));
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub(super) async fn run(target: &Target, arguments: &TailArguments) -> Result<u8
         print_note(&format!("# {}", traffic::REDACTED));
     }
 
-    let mut notices = Notices::default();
+    let mut notices = Notices::new(scope.to_string());
     let time = arguments.time.unwrap_or(Duration::MAX);
     let result = tokio::time::timeout(time, follow(watch, first, &scope, arguments, &mut notices)).await;
     print_notices(&notices.take());

@@ -12,6 +12,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// What has not been printed yet.
 #[derive(Default)]
 pub(super) struct Notices {
+    subject: String,
     dropped: u64,
     has_gap: bool,
     coverage: Coverage,
@@ -21,6 +22,10 @@ pub(super) struct Notices {
 }
 
 impl Notices {
+    pub(super) fn new(subject: String) -> Notices {
+        Notices { subject, ..Notices::default() }
+    }
+
     /// Adds a frame, and returns the notices that are due.
     pub(super) fn add(&mut self, frame: &Frame, now: Instant) -> Vec<String> {
         self.dropped = self.dropped.saturating_add(frame.dropped);
@@ -40,7 +45,7 @@ impl Notices {
     /// Returns all notices, due or not.
     pub(super) fn take(&mut self) -> Vec<String> {
         let mut notices = Vec::new();
-        let missing_proxies = traffic::missing_proxies(self.coverage);
+        let missing_proxies = traffic::coverage_notes(self.coverage, &self.subject);
         if missing_proxies != self.missing_proxies {
             notices.clone_from(&missing_proxies);
             if missing_proxies.is_empty() {

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const START_DELAY_MAX: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(target: &Target, arguments: &TopArguments) -> Result<u8> {
-    if arguments.object.is_empty() {
+    if arguments.object.is_empty() && arguments.namespace.is_none() {
         show_agents(target).await?;
         return Ok(SUCCESS);
     }

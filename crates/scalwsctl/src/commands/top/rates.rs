@@ -84,7 +84,7 @@ impl Summary {
     /// Renders a title, what the figures lack, and the table.
     pub(super) fn render(&self, subject: &str, paint: Paint) -> String {
         let mut out = format!("{subject} in the last {}\n", format_duration(Duration::from_millis(self.window_ms)));
-        let mut notes = traffic::missing_proxies(self.coverage);
+        let mut notes = traffic::coverage_notes(self.coverage, subject);
         if self.dropped > 0 {
             notes.push(format!("too many backends: {} of the requests are not counted", self.dropped));
         }
@@ -121,6 +121,10 @@ impl Row {
 
     fn cells(&self) -> [Cell; 6] {
         let name = if self.backend.address.is_some() { traffic::backend(&self.backend) } else { "(none)".to_owned() };
+        let rate = match self.requests_per_second {
+            rate if rate < 0.1 && self.requests > 0 => "<0.1".to_owned(),
+            rate => format!("{rate:.1}"),
+        };
         let percent = self.errors as f64 * 100.0 / self.requests.max(1) as f64;
         let errors =
             if self.errors == 0 { cell("0") } else { styled(&format!("{} ({percent:.1}%)", self.errors), Paint::bad) };
@@ -132,7 +136,7 @@ impl Row {
         [
             cell(&name),
             cell(self.backend.service.as_deref().unwrap_or_default()),
-            cell(&format!("{:.1}", self.requests_per_second)),
+            cell(&rate),
             errors,
             latency(self.p50_ms),
             latency(self.p99_ms),
@@ -182,6 +186,14 @@ slow (10.0.0.1:80)    shop/web  0.5    0           2.1s   2.1s
 fine (10.0.0.1:80)    shop/web  1.5    0           1.0ms  1.0ms
 ";
         assert_eq!(window.summary().render("namespace shop", Paint::plain()), expected);
+    }
+
+    #[test]
+    fn a_single_request_is_not_rounded_to_zero() {
+        let mut window = Window::new(Duration::from_secs(30));
+        window.add(Frame { interval_ms: 30_000, ..frame(vec![rates("quiet", 1, 0, 1)]) }, Instant::now());
+        let text = window.summary().render("", Paint::plain());
+        assert!(text.contains("shop/web  <0.1"), "{text}");
     }
 
     #[test]
