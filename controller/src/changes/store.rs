@@ -1,6 +1,6 @@
 //! Stores the history in `--history-secret`, for the next leader (ADR 0011).
 //!
-//! The history describes the routes and access rules of all namespaces. It is in a Secret, because whoever reads the
+//! The history describes the routes and access rules of all namespaces. It is in a Secret, because a reader of the
 //! Secrets of this namespace has the CA anyway.
 
 use std::convert::Infallible;

@@ -210,6 +210,8 @@ impl Gauges {
         report.read(|report| {
             for (namespace, state) in report.certificate_states() {
                 self.namespace_certificates.of([namespace, state.as_str()]).inc();
+                // A series that exists before the first failure lets a query tell none from no data.
+                self.failing_renewals.of([namespace]).set(0);
             }
             for namespace in report.acme().failing_renewals() {
                 self.failing_renewals.of([namespace]).inc();

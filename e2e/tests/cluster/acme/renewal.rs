@@ -19,6 +19,7 @@ const HOST: &str = "shop.example.com";
 /// In seconds.
 const LIFETIME: u64 = 45;
 const FAILING: &str = "scalws_controller_acme_failing_renewals";
+const FAILING_BY_NAMESPACE: &str = "scalws_controller_namespace_failing_renewals";
 
 #[test]
 fn renewals_and_their_failures_fail_no_request() -> Result<()> {
@@ -41,6 +42,7 @@ fn renewals_and_their_failures_fail_no_request() -> Result<()> {
     wait_planned(&fixture, &first, 30..=55)?;
     fixture.wait_state(TEAM, HOST, AcmeState::Failed, "the host is under review")?;
     fixture.wait_metric(FAILING, "", 1.0)?;
+    fixture.wait_metric(FAILING_BY_NAMESPACE, &format!("object_namespace=\"{TEAM}\""), 1.0)?;
     let failed = fixture.wait_record(HOST, "a failure", |record| record.error.is_some())?;
     ensure!(failed.chain == first.chain, "the failure changed the certificate: {failed:?}");
     traffic.wait_completed(30)?;

@@ -32,12 +32,13 @@ const STORE: &str = "it needs a fleet-wide rate limit; clients/rate_limit_store.
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 24] = [
+const STAY: [(&str, &str); 27] = [
     ("scalws_controller_webhook_requests", WEBHOOK),
     ("scalws_controller_webhook_review_seconds", WEBHOOK),
     ("scalws_controller_acme_hosts", ACME),
     ("scalws_controller_acme_orders", ACME),
     ("scalws_controller_acme_failing_renewals", ACME),
+    ("scalws_controller_namespace_failing_renewals", ACME),
     ("scalws_controller_provision_failed_gateways", PROVISIONING),
     ("scalws_controller_provision_writes", PROVISIONING),
     ("scalws_controller_ca_expiration_timestamp_seconds", "it needs a CA Secret; enrollment.rs checks it"),
@@ -47,6 +48,8 @@ const STAY: [(&str, &str); 24] = [
     ("scalwsd_service_fallbacks", FALLBACK),
     ("scalwsd_upstream_ejections", OUTLIERS),
     ("scalwsd_upstream_members_ejected", OUTLIERS),
+    ("scalwsd_route_ejections", OUTLIERS),
+    ("scalwsd_route_grpc_calls", "it needs a gRPC backend; the tests of scalwsd move it"),
     ("scalwsd_overload_refusals", "it needs an overloaded proxy; the tests of scalwsd move it"),
     ("scalwsd_upstream_retries_refused", "it needs over 10 retries to one backend; the tests of scalwsd move it"),
     ("scalwsd_connections_undrained", "it needs a proxy that shuts down; monitoring/outages.rs checks it"),
