@@ -23,7 +23,7 @@ mod secret_leaks;
 mod serial;
 mod session_tickets;
 mod shared_gateway;
-mod traffic_views;
 mod traffic_api;
+mod traffic_views;
 mod up;
 mod version_skew;

@@ -33,11 +33,7 @@ pub(super) async fn run(target: &Target, arguments: &HistoryArguments) -> Result
     let mut controller = Controller::announced(target.clone()).or_tenant(object.or(arguments.namespace.as_deref()));
     let changes = controller.with_retries(async |at| fetch(at, &query).await).await?;
     show(arguments.output, &changes, |wide, paint| {
-        if changes.is_empty() {
-            "The history has no such change.\n".to_owned()
-        } else {
-            render(&changes, wide, paint)
-        }
+        if changes.is_empty() { "The history has no such change.\n".to_owned() } else { render(&changes, wide, paint) }
     })?;
     Ok(SUCCESS)
 }
