@@ -21,9 +21,7 @@ enum Benchmark {
     Replicas,
     /// Cost and delay of the traffic views: instructions per request, `tail`, `why` and push lag with watchers
     Views,
-    /// Controller loss, cold start and proxy restart in a large fleet
-    Fleet,
-    /// Memory and idle CPU usage
+    /// Memory, idle CPU usage and the time of a cold start
     Footprint,
     /// Startup time, memory, API requests and push lag against a real API server
     Cluster,
@@ -59,7 +57,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Push => "push",
         Benchmark::Replicas => "replicas",
         Benchmark::Views => "views",
-        Benchmark::Fleet => "fleet",
         Benchmark::Footprint => "footprint",
         Benchmark::Cluster => "cluster",
         Benchmark::Combined => "combined",

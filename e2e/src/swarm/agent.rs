@@ -8,7 +8,6 @@ use agent::connection::Ended;
 use agent::connection::backoff::Backoff;
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use prost::Message;
 use proto::v1::ControllerMessage;
 use proto::v1::controller_message::Message as ToAgent;
 use proxy_api::packed::Digests;
@@ -292,16 +291,11 @@ impl SwarmAgent {
     }
 
     fn count(&self, message: &ControllerMessage) {
-        let is_members = match &message.message {
-            Some(ToAgent::MembersBatch(_)) => true,
-            Some(ToAgent::Begin(_) | ToAgent::Chunk(_) | ToAgent::Commit(_)) => false,
-            Some(ToAgent::SendMemberSets(_)) => return self.progress.count(|counts| counts.set_listings += 1),
-            _ => return,
-        };
-        self.progress.count(|counts| {
-            counts.payload += message.encoded_len() as u64;
-            counts.member_messages += u64::from(is_members);
-        });
+        match &message.message {
+            Some(ToAgent::MembersBatch(_)) => self.progress.count(|counts| counts.member_messages += 1),
+            Some(ToAgent::SendMemberSets(_)) => self.progress.count(|counts| counts.set_listings += 1),
+            _ => {}
+        }
     }
 
     fn members_applied(&mut self) -> Option<Input> {

@@ -121,11 +121,6 @@ impl Controller {
     pub fn memory(&self) -> Result<usage::Memory> {
         usage::memory(self.pid())
     }
-
-    /// Sends SIGKILL and waits for the exit.
-    pub fn kill(self) {
-        drop(self);
-    }
 }
 
 impl Drop for Controller {

@@ -23,16 +23,6 @@ pub enum Api {
     HttpRoute,
 }
 
-impl Api {
-    /// Returns the plural of the kind.
-    pub fn plural(self) -> &'static str {
-        match self {
-            Api::Ingress => "Ingresses",
-            Api::HttpRoute => "HTTPRoutes",
-        }
-    }
-}
-
 /// A generated manifest directory.
 #[derive(Clone, Debug)]
 pub struct ManifestSet {

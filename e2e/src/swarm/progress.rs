@@ -55,8 +55,6 @@ pub struct Counts {
     pub member_messages: u64,
     /// Configuration transfers.
     pub transfers: u64,
-    /// Bytes of transfers and member updates.
-    pub payload: u64,
     /// Requests of a controller to list member sets, because it did not recognize the member root.
     pub set_listings: u64,
     /// Queries for traffic views.

@@ -39,7 +39,7 @@ mod nightly {
     }
 
     #[test]
-    fn a_proxy_serves_after_a_cold_start_with_either_api() -> Result<()> {
-        bench(&["cluster", "--only=cold-start"])
+    fn an_agent_acknowledges_every_change_of_the_cluster_benchmark() -> Result<()> {
+        bench(&["cluster"])
     }
 }

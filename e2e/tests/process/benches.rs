@@ -46,27 +46,8 @@ fn a_change_costs_few_bytes_for_few_and_many_agents_and_routes() -> Result<()> {
 }
 
 #[test]
-fn a_controller_restart_resends_nothing_to_current_agents() -> Result<()> {
-    let text = bench(&["fleet", "--short"])?;
-    for row in rows(&text, "agents")? {
-        let all = row.join(" ");
-        ensure!(row.len() == 10, "the table has other columns than this test expects: {all}");
-        ensure!(row[7..].iter().all(|count| count == "0"), "bytes, transfers and member messages are 0: {all}");
-    }
-    rows(&text, "Ingresses")?;
-    Ok(())
-}
-
-#[test]
 fn a_benchmark_that_cannot_start_its_cluster_fails() -> Result<()> {
-    let commands = [
-        "combined --short",
-        "cluster --only=ingress",
-        "cluster --only=gateway",
-        "cluster --only=listener-sets",
-        "cluster --only=cold-start",
-        "outage",
-    ];
+    let commands = ["combined --short", "cluster --only=ingress", "cluster --only=addresses", "outage"];
     for command in commands {
         // The scripts of the cluster find none of their tools.
         let output = Command::new(env!("CARGO_BIN_EXE_bench")).args(command.split(' ')).env("PATH", "").output()?;
@@ -92,9 +73,9 @@ mod nightly {
     fn http_routes_are_compared_with_the_binaries_of_a_baseline() -> Result<()> {
         let controller = e2e::process::program("scalws-controller")?;
         let baseline = format!("--baseline={}", controller.parent().context("no parent directory")?.display());
-        let text = bench(&["fleet", "--short", "--parts=cold", "--api=http-route", "--pairs=1", &baseline])?;
+        let text = bench(&["footprint", "--short", "--parts=controller", "--api=http-route", "--pairs=1", &baseline])?;
         let (_, merged) = text.split_once("baseline → current").context("no comparison")?;
-        ensure!(rows(merged, "HTTPRoutes")?[0][0] == "50", "{merged}");
+        ensure!(rows(merged, "routes")?[0][0] == "50", "{merged}");
         Ok(())
     }
 
@@ -111,7 +92,7 @@ mod nightly {
     #[test]
     fn the_proxy_is_compared_with_nginx_and_haproxy_on_equal_terms() -> Result<()> {
         let rows = rows(&bench(&["proxy", "--short", "--let-cpus-halt"])?, "row")?;
-        ensure!(rows.iter().filter(|row| row[1] == "scalwsd").count() == 15, "{rows:?}");
+        ensure!(rows.iter().filter(|row| row[1] == "scalwsd").count() == 16, "{rows:?}");
         Ok(())
     }
 

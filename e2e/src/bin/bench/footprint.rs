@@ -1,21 +1,20 @@
-//! `bench footprint` measures the memory of the controller, agent and proxy, and idle CPU usage.
+//! `bench footprint` measures the memory of the controller, agent and proxy, a cold start, and idle CPU usage.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
-use e2e::swarm::manifest_set::Api;
+use e2e::process;
+use e2e::swarm::manifest_set::{Api, ManifestSet};
 use e2e::swarm::usage::{self, Cpu};
 
-use crate::fleet;
-use crate::plot::{Plot, Series};
 use crate::push::{LIMIT, System};
-use crate::stats::{median, point};
+use crate::stats::{Samples, median};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
-    /// The controller by number of routes
+    /// The controller and its cold start, by number of routes
     Controller,
     /// Each connected agent
     Agents,
@@ -54,9 +53,6 @@ pub(crate) struct Options {
     /// Run for a few seconds with small sizes
     #[arg(long)]
     short: bool,
-    /// Write plots to this directory
-    #[arg(long)]
-    plots: Option<PathBuf>,
 }
 
 pub(crate) fn run(options: &mut Options) -> Result<()> {
@@ -88,13 +84,16 @@ fn rest() {
 
 fn controller(options: &Options) -> Result<()> {
     println!(
-        "\n| routes | endpoints | controller RSS MiB | peak MiB | after 300 changes MiB |\n| --- | --- | --- | --- | --- |"
+        "\n| routes | endpoints | controller RSS MiB | peak MiB | after 300 changes MiB | agent current after s |\n| --- | --- | --- | --- | --- | --- |"
     );
-    let mut points = Vec::new();
     for routes in &options.routes {
+        let mut cold_start = Samples::default();
         let (mut resident, mut peak, mut later) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..options.rounds {
             let mut system = System::start_with(options.api, *routes, false, 1, false)?;
+            let current = system.swarm.progress().reached_at().context("no agent connected")?;
+            cold_start.add(current.saturating_duration_since(system.controller.began()));
+
             rest();
             let memory = system.controller.memory()?;
             resident.push(memory.resident);
@@ -104,16 +103,14 @@ fn controller(options: &Options) -> Result<()> {
             later.push(system.controller.memory()?.resident);
         }
         let mib = |values: &[u64]| median(values).div_ceil(1024);
-        points.push(point(*routes, mib(&resident) as f64));
-        println!("| {routes} | {} | {} | {} | {} |", 2 * routes, mib(&resident), mib(&peak), mib(&later));
-    }
-    if let Some(dir) = &options.plots {
-        let series = vec![
-            Series::measured("controller", points),
-            Series::aim("target", vec![(5_000.0, 50.0), (50_000.0, 300.0)]),
-        ];
-        let title = "Memory of a controller".to_owned();
-        Plot { title, x: "routes".to_owned(), y: "MiB".to_owned(), series }.write(dir, "footprint-controller")?;
+        let seconds = cold_start.median().as_secs_f64();
+        println!(
+            "| {routes} | {} | {} | {} | {} | {seconds:.2} |",
+            2 * routes,
+            mib(&resident),
+            mib(&peak),
+            mib(&later)
+        );
     }
     Ok(())
 }
@@ -138,16 +135,25 @@ fn agents(options: &Options) -> Result<()> {
     Ok(())
 }
 
+/// Starts `scalwsctl up` with one proxy and generated routes, and waits until they are live.
+fn start_up(api: Api, dir: &Path, routes: usize) -> Result<process::Up> {
+    let workload = ManifestSet::write_with(api, &dir.join("manifests"), routes, false)?;
+    let options = process::Options { replicas: 1, more: Vec::new(), ..process::Options::default() };
+    let up = process::Up::start(workload.dir(), &dir.join("state"), &options)?;
+    let output = up.wait_output("180s")?;
+    ensure!(output.status.success(), "{}", process::stderr(&output));
+    Ok(up)
+}
+
 fn proxy(options: &Options) -> Result<()> {
     println!(
         "\n| routes | scalwsd RSS MiB | peak | agent RSS MiB | peak | both MiB | controller RSS MiB |\n| --- | --- | --- | --- | --- | --- | --- |"
     );
-    let mut points = Vec::new();
     for routes in &options.proxy {
         let mut columns = [const { Vec::new() }; 5];
         for _ in 0..options.rounds {
             let dir = tempfile::tempdir()?;
-            let up = fleet::up(options.api, dir.path(), *routes)?;
+            let up = start_up(options.api, dir.path(), *routes)?;
             rest();
             let memory = |program: &str| {
                 let pid = up.find(program, "")?.pid;
@@ -160,17 +166,10 @@ fn proxy(options: &Options) -> Result<()> {
             up.stop()?;
         }
         let [scalwsd, scalwsd_peak, agent, agent_peak, controller] = columns.map(|column| median(&column));
-        points.push(point(*routes, (scalwsd + agent) as f64));
         println!(
             "| {routes} | {scalwsd} | {scalwsd_peak} | {agent} | {agent_peak} | {} | {controller} |",
             scalwsd + agent
         );
-    }
-    if let Some(dir) = &options.plots {
-        let aims = vec![(5_000.0, 50.0), (50_000.0, 250.0)];
-        let series = vec![Series::measured("proxy and agent", points), Series::aim("target", aims)];
-        let title = "Memory of a proxy with its agent".to_owned();
-        Plot { title, x: "routes".to_owned(), y: "MiB".to_owned(), series }.write(dir, "footprint-proxy")?;
     }
     Ok(())
 }

@@ -4,9 +4,7 @@
 mod baseline;
 mod cluster;
 mod counts;
-mod fleet;
 mod footprint;
-mod handshake;
 mod outage;
 mod plot;
 mod proxy;
@@ -51,9 +49,7 @@ enum What {
     Replicas(replicas::Options),
     /// Measure the cost and the delay of `scalwsctl why` and `tail`
     Views(views::Options),
-    /// Measure a reconnect storm, a cold start and a proxy restart
-    Fleet(fleet::Options),
-    /// Measure memory and idle CPU usage
+    /// Measure memory, idle CPU usage and the time of a cold start
     Footprint(footprint::Options),
     /// Measure startup, API load and write-to-ACK latency against a real API server
     Cluster(cluster::Options),
@@ -80,7 +76,6 @@ fn main() -> anyhow::Result<()> {
     match (&what, &baseline) {
         // These alternate between the binaries themselves.
         (What::Proxy(_) | What::Overload(_) | What::Capacity(_) | What::Views(_), _) | (_, None) => {}
-        (What::Cluster(options), _) if options.is_cold_start() => {}
         (What::Counts(_), _) => {
             bail!("--baseline does not apply: this benchmark starts no binary")
         }
@@ -93,9 +88,8 @@ fn main() -> anyhow::Result<()> {
         What::Push(mut options) => push::run(&mut options),
         What::Replicas(mut options) => replicas::run(&mut options),
         What::Views(mut options) => views::run(&mut options, baseline.as_deref()),
-        What::Fleet(mut options) => fleet::run(&mut options),
         What::Footprint(mut options) => footprint::run(&mut options),
-        What::Cluster(mut options) => cluster::run(&mut options, baseline.as_deref()),
+        What::Cluster(mut options) => cluster::run(&mut options),
         What::Combined(options) => cluster::combined::run(&options),
         What::Outage(options) => outage::run(&options),
         What::Counts(mut options) => counts::run(&mut options),

@@ -17,17 +17,11 @@ const COLOURS: [&str; 7] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00
 pub(crate) struct Series {
     pub(crate) name: String,
     pub(crate) points: Vec<(f64, f64)>,
-    /// Whether this is a target rather than a measurement.
-    pub(crate) aim: bool,
 }
 
 impl Series {
     pub(crate) fn measured(name: impl Into<String>, points: Vec<(f64, f64)>) -> Series {
-        Series { name: name.into(), points, aim: false }
-    }
-
-    pub(crate) fn aim(name: impl Into<String>, points: Vec<(f64, f64)>) -> Series {
-        Series { name: name.into(), points, aim: true }
+        Series { name: name.into(), points }
     }
 }
 
@@ -193,14 +187,13 @@ impl Plot {
         ));
         for (index, series) in self.series.iter().enumerate() {
             let colour = COLOURS[index % COLOURS.len()];
-            let dashes = if series.aim { " stroke-dasharray=\"6 4\"" } else { "" };
             let points: Vec<(f64, f64)> = shown(series).into_iter().map(|(x, y)| (at_x(x), at_y(y))).collect();
             let path: Vec<String> = points.iter().map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
             line(format!(
-                "<polyline fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\"{dashes} points=\"{}\"/>",
+                "<polyline fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\" points=\"{}\"/>",
                 path.join(" ")
             ));
-            if !series.aim && events.is_none() {
+            if events.is_none() {
                 for (x, y) in &points {
                     line(format!("<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3.5\" fill=\"{colour}\"/>"));
                 }
@@ -208,7 +201,7 @@ impl Plot {
             let y = top + 10.0 + 20.0 * index as f64;
             let x = WIDTH - right + 16.0;
             line(format!(
-                "<line x1=\"{x}\" y1=\"{y}\" x2=\"{}\" y2=\"{y}\" stroke=\"{colour}\" stroke-width=\"2\"{dashes}/>",
+                "<line x1=\"{x}\" y1=\"{y}\" x2=\"{}\" y2=\"{y}\" stroke=\"{colour}\" stroke-width=\"2\"/>",
                 x + 24.0
             ));
             line(format!("<text x=\"{}\" y=\"{}\">{}</text>", x + 30.0, y + 4.0, escape(&series.name)));
@@ -238,15 +231,12 @@ mod tests {
             title: "a < b".to_owned(),
             x: "agents".to_owned(),
             y: "ms".to_owned(),
-            series: vec![
-                Series::measured("p50", vec![(1.0, 0.31), (5_000.0, 71.0), (10.0, 0.0)]),
-                Series::aim("aim", vec![(1.0, 0.3), (5_000.0, 60.0)]),
-            ],
+            series: vec![Series::measured("p50", vec![(1.0, 0.31), (5_000.0, 71.0), (10.0, 0.0)])],
         };
         let svg = plot.svg(None);
         assert!(svg.contains("a &lt; b"), "{svg}");
         assert!(svg.contains("10,000"), "the axis ends at the power of ten above the largest value");
-        assert_eq!(svg.matches("<circle").count(), 2, "a point at zero is left out, and an aim has no dots");
+        assert_eq!(svg.matches("<circle").count(), 2, "a point at zero is left out");
         let numbers = svg.split("cx=\"").skip(1).map(|rest| rest.split('"').next().unwrap().parse::<f64>().unwrap());
         for x in numbers {
             assert!((MARGIN.0..=WIDTH - MARGIN.1).contains(&x), "{x} is outside of the frame");

@@ -38,18 +38,6 @@ impl<'a> Table<'a> {
         serials: Range<u64>,
         write: impl AsyncFn(u64) -> Result<()>,
     ) -> Result<()> {
-        self.measure_paced(name, what, serials, write, |_| Ok(()))
-    }
-
-    /// Like [`Table::measure`], but calls `settle` after each write, outside the measured time.
-    pub(super) fn measure_paced(
-        &mut self,
-        name: &str,
-        what: What,
-        serials: Range<u64>,
-        write: impl AsyncFn(u64) -> Result<()>,
-        settle: impl Fn(u64) -> Result<()>,
-    ) -> Result<()> {
         self.relay += 1;
         let (runtime, progress) = (&self.environment.runtime, self.progress);
         let mut plain = runtime.block_on(Plain::start(self.environment, self.relay, what))?;
@@ -57,7 +45,7 @@ impl<'a> Table<'a> {
         for serial in serials {
             progress.expect(match what {
                 What::Endpoints => Mark::Serial(serial),
-                What::Path | What::NewRoute => Mark::Above(progress.generation()),
+                What::Path => Mark::Above(progress.generation()),
             });
             let began = Instant::now();
             runtime.block_on(write(serial))?;
@@ -66,7 +54,6 @@ impl<'a> Table<'a> {
             raw.add(seen);
             acknowledged.add(returned);
             above.add(returned.saturating_sub(seen));
-            settle(serial)?;
         }
         let both = |samples: &Samples| format!("{} / {}", millis(samples.median()), millis(samples.percentile(0.99)));
         println!("| {name} | {} | {} | {} |", both(&raw), both(&acknowledged), both(&above));

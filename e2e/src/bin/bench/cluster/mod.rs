@@ -2,21 +2,17 @@
 
 mod addresses;
 mod attempts;
-mod cold_start;
 pub(crate) mod combined;
 mod cpu_limit;
 mod failover;
-mod gateway;
 mod latency;
-mod listener_sets;
 mod load;
 mod plain;
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use e2e::replicas::agents::AgentGroup;
 use e2e::replicas::controller::Replica;
@@ -33,41 +29,19 @@ const TIMES: [&str; 3] = ["15s", "10s", "2s"];
 /// The backend of the route that never changes.
 const STILL: &str = "198.51.100.20";
 
-#[derive(Clone, Copy, PartialEq, ValueEnum)]
-enum Input {
+#[derive(Clone, Copy, ValueEnum)]
+enum Part {
+    /// Startup, API load and write-to-ACK latency
     Ingress,
-    Gateway,
-    ListenerSets,
-    ColdStart,
+    /// The time until every Ingress has the address of its fleet
     Addresses,
 }
 
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Measure only this input [default: ingress and gateway, each in its own cluster]
-    #[arg(long)]
-    only: Option<Input>,
-    /// HTTPRoutes, each with a Service and an EndpointSlice
-    #[arg(long, default_value_t = 5_000)]
-    http_routes: u64,
-    /// With `--only listener-sets`: ListenerSets on the large Gateway, each with a certificate
-    #[arg(long, default_value_t = 2_500)]
-    listener_sets: u64,
-    /// With `--only listener-sets`: HTTPRoutes per ListenerSet
-    #[arg(long, default_value_t = 16)]
-    routes_per_set: u64,
-    /// With `--only cold-start`: Ingresses, and as many HTTPRoutes
-    #[arg(long, default_value_t = 5_000)]
-    cold_routes: u64,
-    /// With `--only cold-start`: starts per API and set of binaries
-    #[arg(long, default_value_t = 5)]
-    rounds: usize,
-    /// HTTPRoutes that are created in one burst, and edits under traffic
-    #[arg(long, default_value_t = 1_000)]
-    burst: u64,
-    /// Requests per second during the edits
-    #[arg(long, default_value_t = 500)]
-    rate: u32,
+    /// What is measured
+    #[arg(long, value_enum, default_value = "ingress")]
+    only: Part,
     /// Ingresses, each with a Service and an EndpointSlice
     #[arg(long, default_value_t = 10_000)]
     routes: u64,
@@ -97,35 +71,14 @@ pub(crate) struct Options {
     short: bool,
 }
 
-impl Options {
-    pub(crate) fn is_cold_start(&self) -> bool {
-        self.only == Some(Input::ColdStart)
-    }
-}
-
-pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> {
+pub(crate) fn run(options: &mut Options) -> Result<()> {
     if options.short {
         (options.routes, options.secrets, options.agents, options.changes, options.seconds) = (20, 5, 3, 5, 2);
-        (options.http_routes, options.burst, options.rate) = (20, 20, 50);
-        (options.listener_sets, options.routes_per_set) = (20, 10);
-        (options.cold_routes, options.rounds) = (20, 1);
     }
     println!("load {}, {} processors", usage::load(), usage::processors());
-    for (input, measure) in [(Input::Ingress, ingresses as fn(&Options) -> _), (Input::Gateway, gateway::run)] {
-        if options.only.is_none_or(|only| only == input) {
-            // The thread stays in the network namespace of its cluster.
-            let result = std::thread::scope(|scope| scope.spawn(|| measure(options)).join());
-            result.map_err(|_| anyhow!("the benchmark panicked"))??;
-        }
-    }
-    if options.only == Some(Input::ListenerSets) {
-        listener_sets::run(options)?;
-    }
-    if options.only == Some(Input::Addresses) {
-        addresses::run(options)?;
-    }
-    if options.is_cold_start() {
-        cold_start::run(options, baseline)?;
+    match options.only {
+        Part::Ingress => ingresses(options)?,
+        Part::Addresses => addresses::run(options)?,
     }
     println!("load {}", usage::load());
     Ok(())

@@ -21,7 +21,6 @@ use tokio::task::JoinHandle;
 pub(super) enum What {
     Endpoints,
     Path,
-    NewRoute,
 }
 
 impl What {
@@ -29,7 +28,6 @@ impl What {
         match self {
             What::Endpoints => "/apis/discovery.k8s.io/v1/endpointslices",
             What::Path => "/apis/networking.k8s.io/v1/ingresses",
-            What::NewRoute => "/apis/gateway.networking.k8s.io/v1/httproutes",
         }
     }
 
@@ -45,7 +43,6 @@ impl What {
                 let paths = object["spec"]["rules"][0]["http"]["paths"].as_array()?;
                 paths.last()?["path"].as_str()?.strip_prefix("/v")?.parse().ok()
             }
-            What::NewRoute => object["metadata"]["name"].as_str()?.strip_prefix("app-")?.parse().ok(),
         }
     }
 }

@@ -3,7 +3,6 @@
 //! Staleness is the time from writing a change until an agent acknowledges it, or a later state of the same set. Every
 //! change counts once for every agent, so an agent that falls behind does not contribute fewer samples.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -11,9 +10,8 @@ use clap::Args;
 
 use e2e::swarm::usage;
 
-use crate::plot::{Plot, Series};
 use crate::push::{SwarmOptions, System};
-use crate::stats::{millis, ms, point};
+use crate::stats::millis;
 
 #[derive(Args)]
 #[group(id = "churn")]
@@ -42,19 +40,15 @@ impl Options {
 /// The highest p99 staleness at which a rate counts as sustained. It is the target for 1,000 agents at 500 changes/s.
 const FRESH: Duration = Duration::from_millis(150);
 
-pub(crate) fn run(options: &Options, swarm: SwarmOptions, plots: Option<&Path>) -> Result<()> {
+pub(crate) fn run(options: &Options, swarm: SwarmOptions) -> Result<()> {
     let mut rows = Vec::new();
-    let mut series = Vec::new();
     for agents in &options.churn_agents {
         let mut system = System::start(options.churn_sets, false, *agents, swarm)?;
-        let mut points = Vec::new();
         for rate in &options.churn_rates {
             let row = churn(&mut system, *rate, options.churn_seconds)?;
-            points.push(point(usize::try_from(*rate).unwrap_or(0), ms(row.p99)));
             println!("{agents} agents, {rate}/s: staleness p99 {} ms (load {})", millis(row.p99), usage::load());
             rows.push((*agents, *rate, row));
         }
-        series.push(Series::measured(format!("{agents} agents"), points));
     }
     println!(
         "\n| agents | changes/s asked | made | messages/s | updates per message | staleness p50 ms | p99 ms | max ms | controller cores | agents' cores | keeps up within 150 ms |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
@@ -72,10 +66,6 @@ pub(crate) fn run(options: &Options, swarm: SwarmOptions, plots: Option<&Path>) 
             row.swarm_cpu.div_duration_f64(row.took),
             if row.p99 <= FRESH && row.cpu <= row.took && row.kept_up(*rate) { "yes" } else { "no" }
         );
-    }
-    if let Some(dir) = plots {
-        let (title, x) = ("Age of what agents acknowledge under churn".to_owned(), "member changes/s".to_owned());
-        Plot { title, x, y: "p99 ms".to_owned(), series }.write(dir, "push-churn")?;
     }
     Ok(())
 }

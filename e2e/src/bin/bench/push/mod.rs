@@ -15,8 +15,7 @@ use e2e::swarm::progress::Mark;
 use e2e::swarm::usage;
 use tempfile::TempDir;
 
-use crate::plot::{Plot, Series};
-use crate::stats::{Samples, median, millis, ms, per, point};
+use crate::stats::{Samples, median, millis, per};
 
 pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 
@@ -61,9 +60,6 @@ pub(crate) struct Options {
     short: bool,
     #[command(flatten)]
     swarm: SwarmOptions,
-    /// Write plots to this directory
-    #[arg(long)]
-    plots: Option<PathBuf>,
 }
 
 #[derive(Args, Clone, Copy)]
@@ -96,7 +92,7 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
         match part {
             Part::Agents => agents(options)?,
             Part::Routes => routes(options)?,
-            Part::Churn => churn::run(&options.churn, options.swarm, options.plots.as_deref())?,
+            Part::Churn => churn::run(&options.churn, options.swarm)?,
         }
     }
     println!("load {}", usage::load());
@@ -105,12 +101,12 @@ pub(crate) fn run(options: &mut Options) -> Result<()> {
 
 /// A controller with its manifests and agents.
 pub(crate) struct System {
-    pub(crate) workload: ManifestSet,
+    workload: ManifestSet,
     pub(crate) swarm: Swarm,
     pub(crate) controller: Controller,
     pub(crate) supervisor: Arc<Supervisor>,
-    pub(crate) serial: u64,
-    pub(crate) dir: TempDir,
+    serial: u64,
+    dir: TempDir,
 }
 
 #[derive(Default)]
@@ -228,9 +224,6 @@ impl System {
     }
 }
 
-/// The target median latency in milliseconds, by number of agents.
-const AIMS: [(usize, f64); 2] = [(1_000, 22.0), (5_000, 110.0)];
-
 fn agents(options: &Options) -> Result<()> {
     let mut systems = Vec::new();
     for count in &options.agents {
@@ -251,13 +244,10 @@ fn agents(options: &Options) -> Result<()> {
     println!(
         "\n| agents | change | p50 ms | p90 ms | p99 ms | bytes down | bytes up | controller CPU us per change | per agent | CPU us in each agent |\n| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |"
     );
-    let mut lines = [const { Vec::new() }; 4];
     for (system, endpoint, route) in &systems {
         let count = system.swarm.len();
-        for (index, (kind, cost)) in [("endpoint", endpoint), ("route", route)].into_iter().enumerate() {
+        for (kind, cost) in [("endpoint", endpoint), ("route", route)] {
             let [p50, p90, p99] = [0.5, 0.9, 0.99].map(|share| cost.latency.percentile(share));
-            lines[2 * index].push(point(count, ms(p50)));
-            lines[2 * index + 1].push(point(count, ms(p99)));
             let cpu = cost.cpu.median();
             println!(
                 "| {count} | {kind} | {} | {} | {} | {} | {} | {:.0} | {:.1} | {:.1} |",
@@ -271,14 +261,6 @@ fn agents(options: &Options) -> Result<()> {
                 per(cost.swarm_cpu.median(), count).as_secs_f64() * 1e6
             );
         }
-    }
-    if let Some(dir) = &options.plots {
-        let names = ["endpoint p50", "endpoint p99", "route p50", "route p99"];
-        let mut series: Vec<Series> =
-            names.into_iter().zip(lines).map(|(name, points)| Series::measured(name, points)).collect();
-        series.push(Series::aim("target (endpoint p50)", AIMS.iter().map(|(count, ms)| point(*count, *ms)).collect()));
-        let title = "From the rename of a manifest to the last acknowledgement".to_owned();
-        Plot { title, x: "agents".to_owned(), y: "ms".to_owned(), series }.write(dir, "push-agents")?;
     }
     Ok(())
 }
@@ -301,32 +283,13 @@ fn routes(options: &Options) -> Result<()> {
     println!(
         "\n| routes | change | bytes down | bytes up | controller CPU us per change | p50 ms | p99 ms |\n| --- | --- | --- | --- | --- | --- | --- |"
     );
-    let (mut bytes, mut cpu) = ([const { Vec::new() }; 2], [const { Vec::new() }; 2]);
     for (one_host, system, endpoint, route) in &systems {
         let name = format!("{}{}", system.workload.routes(), if *one_host { " on one host" } else { "" });
-        for (index, (kind, cost)) in [("endpoint", endpoint), ("route", route)].into_iter().enumerate() {
+        for (kind, cost) in [("endpoint", endpoint), ("route", route)] {
             let used = cost.cpu.median().as_secs_f64() * 1e6;
-            if !one_host {
-                bytes[index].push(point(system.workload.routes(), median(&cost.down) as f64));
-                cpu[index].push(point(system.workload.routes(), used));
-            }
             let [p50, p99] = [0.5, 0.99].map(|share| millis(cost.latency.percentile(share)));
             println!("| {name} | {kind} | {} | {} | {used:.0} | {p50} | {p99} |", median(&cost.down), median(&cost.up));
         }
-    }
-    if let Some(dir) = &options.plots {
-        let x = "routes".to_owned();
-        let named = |points: [Vec<(f64, f64)>; 2]| {
-            ["endpoint change", "route change"]
-                .into_iter()
-                .zip(points)
-                .map(|(name, points)| Series::measured(name, points))
-                .collect()
-        };
-        let (title, y) = ("Bytes to an agent for one change".to_owned(), "bytes".to_owned());
-        Plot { title, x: x.clone(), y, series: named(bytes) }.write(dir, "push-bytes")?;
-        let (title, y) = ("Controller CPU time for one change".to_owned(), "microseconds".to_owned());
-        Plot { title, x, y, series: named(cpu) }.write(dir, "push-cpu")?;
     }
     Ok(())
 }
