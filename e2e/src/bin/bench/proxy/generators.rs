@@ -25,14 +25,20 @@ impl Run {
     }
 }
 
-/// Requests the hosts in turn. Its arguments are the number of hosts and the size of the request body.
+/// Requests the hosts in turn. Its arguments are the number of hosts, and the sizes of the request body and its chunks.
 const SCRIPT: &str = r#"
 local requests, last = {}, 0
 function init(args)
   local body = args[2] ~= "0" and string.rep("x", args[2]) or nil
   for host = 1, args[1] do
     local headers = {Host = "app-" .. (host - 1) .. ".test", ["User-Agent"] = "bench", Accept = "*/*"}
-    requests[host] = wrk.format(body and "POST" or "GET", nil, headers, body)
+    if args[3] == "0" then
+      requests[host] = wrk.format(body and "POST" or "GET", nil, headers, body)
+    else
+      headers["Transfer-Encoding"] = "chunked"
+      local chunk = string.format("%x\r\n%s\r\n", args[3], string.rep("x", args[3]))
+      requests[host] = wrk.format("POST", nil, headers) .. string.rep(chunk, math.floor(args[2] / args[3])) .. "0\r\n\r\n"
+    end
   end
 end
 function request()
@@ -53,6 +59,8 @@ pub(super) struct Wrk {
     pub(super) path: &'static str,
     /// The size of the request body in bytes.
     pub(super) upload: usize,
+    /// The size of its chunks in bytes. With 0, the request has a `Content-Length`.
+    pub(super) chunk: usize,
 }
 
 fn output(command: &mut Command) -> Result<String> {
@@ -70,7 +78,7 @@ impl Wrk {
         wrk.args(["-t1", "--timeout=20", &format!("-c{}", self.connections), &format!("-d{seconds}"), "-s"])
             .arg(script);
         wrk.arg(format!("http://127.0.0.1:{}{}", server.http, self.path));
-        let text = output(wrk.args([hosts.to_string(), self.upload.to_string()]))?;
+        let text = output(wrk.args([hosts, self.upload, self.chunk].map(|number| number.to_string())))?;
         let numbers: Vec<u64> = text.lines().last().unwrap_or_default().split(' ').flat_map(str::parse).collect();
         let [0, requests @ (1..), elapsed, p99] = numbers[..] else { anyhow::bail!("requests failed:\n{text}") };
         let (elapsed, p99) = (Duration::from_micros(elapsed), Duration::from_micros(p99));

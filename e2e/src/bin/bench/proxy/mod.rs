@@ -49,6 +49,8 @@ enum Row {
     Download,
     /// Requests of 1 MiB on 8 connections, saturated
     Upload,
+    /// The same in chunks of 100 bytes
+    SmallChunks,
     /// A full TLS handshake and one request per connection, 8 at a time
     Handshake,
     /// Unary gRPC with TLS, paced
@@ -253,11 +255,12 @@ impl Bench<'_> {
             self.observe(server, || Ok(Run::of(&client::pace(&mut connections, interval, duration)?, duration)))
         };
         let wrk = |connections, path, upload| {
+            let wrk = Wrk { connections, path, upload, chunk: if row == Row::SmallChunks { 100 } else { 0 } };
             if hosts > 1 {
                 // The first request of a host pays for page faults and for its series of metrics.
-                Wrk { connections, path, upload }.run(server, hosts, 1 + hosts as u64 / 10_000, dir.path())?;
+                wrk.run(server, hosts, 1 + hosts as u64 / 10_000, dir.path())?;
             }
-            self.observe(server, || Wrk { connections, path, upload }.run(server, hosts, seconds, dir.path()))
+            self.observe(server, || wrk.run(server, hosts, seconds, dir.path()))
         };
         let h2load = |tls, arguments: &[&str], per_second: u64| {
             self.observe(server, || generators::h2load(server, tls, arguments, per_second * seconds, dir.path()))
@@ -270,7 +273,7 @@ impl Bench<'_> {
             Row::Grpc => paced(Protocol::Grpc),
             Row::Saturated | Row::Hosts => wrk(64, "/", 0),
             Row::Download => wrk(8, "/download", 0),
-            Row::Upload => wrk(8, "/upload", MIB),
+            Row::Upload | Row::SmallChunks => wrk(8, "/upload", MIB),
             Row::Multiplexed => h2load(true, &["-c8", "-m8"], 30_000),
             Row::Bursts | Row::TlsBursts => h2load(row == Row::TlsBursts, &["--h1", "-c64", "--rps=78"], 64 * 78),
             Row::Browser => h2load(false, &[&["--h1", "-c64"], &browser[..]].concat(), 20_000),
