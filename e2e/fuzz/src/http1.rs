@@ -94,16 +94,29 @@ impl Reader<'_> {
         }
     }
 
-    fn body(&mut self, framing: Framing) -> Option<Vec<u8>> {
-        let (mut decoder, mut body) = (Decoder::new(framing), Vec::new());
-        self.until(|input| {
+    fn body(&mut self, framing: Framing) -> Body {
+        let mut decoder = Decoder::new(framing);
+        let mut body = Body::default();
+        let end = self.until(|input| {
             while let Some(frame) = decoder.decode(input)? {
-                body.extend(frame.into_data().unwrap_or_default());
+                match frame.into_data() {
+                    Ok(data) => body.data.extend(data),
+                    Err(frame) => body.trailers = frame.into_trailers().ok(),
+                }
             }
             Ok::<_, &str>(decoder.remaining().filter(|left| *left == 0))
-        })?;
-        Some(body)
+        });
+        Body { is_complete: end.is_some(), ..body }
     }
+}
+
+/// What the decoder returns up to the end of a body or an error. Reads of one byte give it no chunks to join, so
+/// comparing read sizes checks the joining.
+#[derive(Debug, Default, PartialEq)]
+struct Body {
+    data: Vec<u8>,
+    trailers: Option<HeaderMap>,
+    is_complete: bool,
 }
 
 /// Returns the complete requests that the proxy accepts, and their encoding for a member.
@@ -115,7 +128,7 @@ fn our_requests(data: &[u8], read_size: usize) -> (Vec<Seen>, Vec<u8>) {
         // The proxy rejects these and closes the connection.
         && request.method() != Method::CONNECT
         && request.uri().path().starts_with('/')
-        && let Some(body) = reader.body(framing)
+        && let Body { data: body, is_complete: true, .. } = reader.body(framing)
     {
         scalwsd::protocol::headers::remove_hop_by_hop(request.headers_mut());
         encode::request(&mut out, &request, framing);
@@ -136,8 +149,8 @@ fn our_requests(data: &[u8], read_size: usize) -> (Vec<Seen>, Vec<u8>) {
     (seen, out)
 }
 
-/// Returns the first response as it would be sent to a client, and its body if that is complete.
-fn our_response(data: &[u8], read_size: usize) -> Option<(Vec<u8>, Option<Vec<u8>>)> {
+/// Returns the first response as it would be sent to a client, and its body.
+fn our_response(data: &[u8], read_size: usize) -> Option<(Vec<u8>, Body)> {
     let mut reader = Reader { reads: data.chunks(read_size), input: Bytes::new() };
     let mut head = reader.until(|input| head::parse_response(input, HEAD_BYTES, &Method::GET))?;
     let mut out = Vec::new();

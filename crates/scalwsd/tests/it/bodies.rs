@@ -89,6 +89,31 @@ async fn request_trailers_are_forwarded_only_without_buffering() {
 }
 
 #[tokio::test]
+async fn small_chunks_reach_an_http2_client_in_few_frames_without_waiting_for_more() {
+    let mut fixture = Fixture::new().await;
+    let (backend, _) = scripted(|_, mut stream| async move {
+        read_head(&mut stream).await;
+        let chunks = format!("64\r\n{}\r\n", "x".repeat(100)).repeat(500);
+        let response = format!("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}");
+        stream.write_all(response.as_bytes()).await.unwrap();
+        // The body stays incomplete.
+        let _closed = stream.read_u8().await;
+    })
+    .await;
+    fixture.serve("a.example", &[&backend], |_| {}).await;
+
+    let (mut sender, connection) = within(h2::client::handshake(connect(fixture.http).await)).await.unwrap();
+    tokio::spawn(connection);
+    let (response, _) = sender.send_request(Request::get("http://a.example/").body(()).unwrap(), true).unwrap();
+    let mut body = within(response).await.unwrap().into_body();
+    let mut frames = Vec::new();
+    while frames.iter().sum::<usize>() < 50_000 {
+        frames.push(within(body.data()).await.unwrap().unwrap().len());
+    }
+    assert!(frames.len() < 20, "{frames:?}");
+}
+
+#[tokio::test]
 async fn a_body_in_a_file_is_sent_again_on_a_retry() {
     let (mut fixture, backend) = (Fixture::new().await, Backend::start("one").await);
     let failing = scripted(|_, mut stream| async move { drop(stream.read_exact(&mut vec![0; MIB]).await) }).await;

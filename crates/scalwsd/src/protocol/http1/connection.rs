@@ -509,10 +509,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_of_tiny_chunks_lets_other_tasks_run() {
-        let (connection, _peer) = connected(&"1\r\nx\r\n".repeat(10_000)).await;
+        let (connection, _peer) = connected(&"1\r\nx\r\n".repeat(100_000)).await;
         let mut body = connection.body(Framing::Chunked, false).unwrap();
-        let frames = poll_fn(|cx| Poll::Ready((0..).take_while(|_| body.poll_frame(cx).is_ready()).count())).await;
-        assert!((1..1_000).contains(&frames), "{frames}");
+        let mut chunks = 0;
+        poll_fn(|cx| {
+            while let Poll::Ready(frame) = body.poll_frame(cx) {
+                chunks += frame.unwrap().unwrap().into_data().unwrap().len();
+            }
+            Poll::Ready(())
+        })
+        .await;
+        assert!((1..40_000).contains(&chunks), "{chunks}");
         // The rest is freed with the socket.
         connection.close();
         assert!(poll_fn(|cx| body.poll_frame(cx)).await.is_err());

@@ -1,6 +1,9 @@
 //! Splits received bytes into the data and the trailers of a body (RFC 9112 sections 6 and 7.1).
 //!
 //! Every line of a chunked body must end with CRLF. Servers disagree on a bare LF, and thus on where the body ends.
+//!
+//! Small chunks that are in the input together become one frame, because each frame has a fixed cost in every later
+//! stage. The decoder never waits for another chunk.
 
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -11,6 +14,12 @@ use super::Framing;
 /// The maximum bytes of a chunk size with its extensions, and of all trailers.
 const METADATA_MAX: usize = 16 << 10;
 const TRAILERS_MAX: usize = 512;
+/// From this size on, data is not copied to join it with other chunks.
+const LARGE_CHUNK_BYTES: usize = 4 << 10;
+/// The maximum bytes of joined chunks. This is the default size of an HTTP/2 frame.
+const JOINED_BYTES_MAX: usize = 16 << 10;
+/// Limits the work for one frame, because a task yields after a number of frames.
+const JOINED_CHUNKS_MAX: usize = 256;
 const INVALID: &str = "invalid chunked encoding";
 
 /// The position in a body.
@@ -46,38 +55,85 @@ impl Decoder {
     /// Removes the next frame from `input`. Returns `None` if the body has ended or more input is needed.
     ///
     /// # Errors
-    /// Returns the reason if the chunked coding is invalid.
+    /// Returns the reason if the chunked coding is invalid, after all data that precedes the error.
     pub fn decode(&mut self, input: &mut Bytes) -> Result<Option<Frame<Bytes>>, &'static str> {
-        while !input.is_empty() {
-            match &mut self.0 {
-                State::Length(0) => break,
-                State::UntilClose => return Ok(Some(Frame::data(std::mem::take(input)))),
+        let length = self.skip_to_data(input)?;
+        if length == 0 {
+            return self.decode_trailers(input);
+        }
+
+        let data = input.split_to(length);
+        self.count_data(length);
+        if length < LARGE_CHUNK_BYTES && self.skip_to_small_data(input).is_some() {
+            return Ok(Some(Frame::data(self.join(&data, input))));
+        }
+        Ok(Some(Frame::data(data)))
+    }
+
+    /// Removes the framing before the next data, and returns how many bytes at the start of `input` are data.
+    /// Invalid framing stays in `input`, so the next call fails too.
+    fn skip_to_data(&mut self, input: &mut Bytes) -> Result<usize, &'static str> {
+        loop {
+            match self.0 {
+                State::Trailers => return Ok(0),
+                State::UntilClose => return Ok(input.len()),
                 State::ChunkData(0) => {
-                    let Some(end) = input.first_chunk() else { break };
+                    let Some(end) = input.first_chunk() else { return Ok(0) };
                     (end == b"\r\n").then(|| input.advance(2)).ok_or(INVALID)?;
                     self.0 = State::ChunkSize;
                 }
                 State::Length(left) | State::ChunkData(left) => {
-                    let data = input.split_to(usize::try_from(*left).unwrap_or(usize::MAX).min(input.len()));
-                    *left -= data.len() as u64;
-                    return Ok(Some(Frame::data(data)));
+                    return Ok(usize::try_from(left).unwrap_or(usize::MAX).min(input.len()));
                 }
                 State::ChunkSize => {
-                    let Some(end) = line_end(input, 0)? else { break };
+                    let Some(end) = line_end(input, 0)? else { return Ok(0) };
                     let size = chunk_size(&input[..end - 2]).ok_or(INVALID)?;
                     input.advance(end);
                     self.0 = if size == 0 { State::Trailers } else { State::ChunkData(size) };
                 }
-                State::Trailers => {
-                    let Some(end) = trailers_end(input)? else { break };
-                    let frame = if end > 2 { Some(trailers(&input[..end]).ok_or("invalid trailers")?) } else { None };
-                    input.advance(end);
-                    self.0 = State::Length(0);
-                    return Ok(frame.map(Frame::trailers));
-                }
             }
         }
-        Ok(None)
+    }
+
+    /// Like [`Decoder::skip_to_data`], for data that may be joined. An error is left to the next frame.
+    fn skip_to_small_data(&mut self, input: &mut Bytes) -> Option<usize> {
+        self.skip_to_data(input).ok().filter(|length| (1..LARGE_CHUNK_BYTES).contains(length))
+    }
+
+    /// Records that `length` bytes of data were removed from the input.
+    fn count_data(&mut self, length: usize) {
+        if let State::Length(left) | State::ChunkData(left) = &mut self.0 {
+            *left -= length as u64;
+        }
+    }
+
+    /// Returns `first` and the small chunks that follow it in `input`.
+    fn join(&mut self, first: &[u8], input: &mut Bytes) -> Bytes {
+        let mut joined = Vec::with_capacity(JOINED_BYTES_MAX.min(first.len() + input.len()));
+        joined.extend_from_slice(first);
+
+        for _ in 1..JOINED_CHUNKS_MAX {
+            let Some(length) = self.skip_to_small_data(input) else { break };
+            if joined.len() + length > JOINED_BYTES_MAX {
+                break;
+            }
+            joined.extend_from_slice(&input[..length]);
+            input.advance(length);
+            self.count_data(length);
+        }
+        joined.into()
+    }
+
+    /// Ends the body if its trailer section is next and complete. Returns the trailers, if there are any.
+    fn decode_trailers(&mut self, input: &mut Bytes) -> Result<Option<Frame<Bytes>>, &'static str> {
+        if self.0 != State::Trailers {
+            return Ok(None);
+        }
+        let Some(end) = trailers_end(input)? else { return Ok(None) };
+        let frame = if end > 2 { Some(trailers(&input[..end]).ok_or("invalid trailers")?) } else { None };
+        input.advance(end);
+        self.0 = State::Length(0);
+        Ok(frame.map(Frame::trailers))
     }
 
     /// Handles the end of the connection.
@@ -204,6 +260,59 @@ mod tests {
         let long = "x".repeat(METADATA_MAX);
         for wire in [format!("1;{long}"), format!("0\r\nA: {long}"), format!("0\r\n{}", "A: 1\r\n".repeat(513))] {
             assert!(Decoder::new(Framing::Chunked).decode(&mut wire.into()).is_err());
+        }
+    }
+
+    fn chunks(sizes: &[usize]) -> String {
+        sizes.iter().map(|size| format!("{size:x}\r\n{}\r\n", "x".repeat(*size))).collect()
+    }
+
+    /// Returns the data frames of one read, and how decoding stops.
+    fn frames(mut input: Bytes) -> (Vec<Bytes>, Result<(), &'static str>) {
+        let mut decoder = Decoder::new(Framing::Chunked);
+        let mut frames = Vec::new();
+        loop {
+            match decoder.decode(&mut input) {
+                Ok(Some(frame)) => frames.extend(frame.into_data()),
+                end => return (frames, end.map(drop)),
+            }
+        }
+    }
+
+    #[test]
+    fn the_small_chunks_of_one_read_are_joined_up_to_a_size_and_a_count() {
+        for (wire, expected) in [
+            (chunks(&[100; 400]), &[16_300, 16_300, 7_400][..]),
+            (chunks(&[1; 600]), &[256, 256, 88]),
+            (chunks(&[2_048; 9]), &[16_384, 2_048]),
+            (chunks(&[1, 2, 4_096, 3, 4]), &[3, 4_096, 7]),
+            (chunks(&[1, 2]) + "5\r\nxx", &[5]),
+            (chunks(&[1, 2]) + "5\r", &[3]),
+        ] {
+            let (frames, end) = frames(wire.into());
+            assert_eq!(Vec::from_iter(frames.iter().map(Bytes::len)), expected);
+            assert_eq!(end, Ok(()));
+        }
+    }
+
+    #[test]
+    fn large_and_single_chunks_are_not_copied() {
+        let input = Bytes::from(chunks(&[100, 4_096, 4_096, 100]));
+        let (frames, _) = frames(input.clone());
+        assert_eq!(frames.len(), 4);
+        assert!(frames.iter().all(|frame| input.as_ptr_range().contains(&frame.as_ptr())));
+    }
+
+    #[test]
+    fn an_error_follows_the_data_before_it() {
+        for (rest, data, error) in [
+            ("z\r\n1\r\nc\r\n", "ab", INVALID),
+            ("1\nc\r\n", "ab", INVALID),
+            ("1\r\ncd\r\n1\r\ne\r\n", "abc", INVALID),
+            ("0\r\nGET / HTTP/1.1\r\n\r\n", "ab", "invalid trailers"),
+        ] {
+            let wire = format!("1\r\na\r\n1\r\nb\r\n{rest}0\r\n\r\n");
+            assert_eq!(frames(wire.into()), (vec![Bytes::from(data)], Err(error)), "{rest:?}");
         }
     }
 }

@@ -33,7 +33,7 @@ impl IncomingBody {
     }
 
     pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
-        // One read can hold thousands of chunks, so each frame counts against Tokio's budget.
+        // One read can hold many frames, so each frame counts against Tokio's budget.
         let budget = ready!(coop::poll_proceed(cx));
         let mut frame = ready!(self.poll_decode(cx));
         budget.made_progress();
