@@ -13,6 +13,7 @@ use super::destination::{Balancer, Canary, Destination, Shares};
 use super::error_pages::ErrorPages;
 use super::mirror::Mirror;
 use crate::protocol::headers::HeaderEdits;
+use crate::upstream::member_sets::RingUser;
 use crate::upstream::{Pool, Pools, SendError, Timeouts};
 
 /// The runtime form of a [`ForwardAction`].
@@ -40,6 +41,7 @@ pub(super) struct Options {
     pub(super) head_bytes: Option<u32>,
     pub(super) retry: Retry,
     pub(super) balancer: Balancer,
+    _ring_users: Box<[RingUser]>,
     pub(super) balancing_settings: BalancingSettings,
     compression: Option<Box<Compression>>,
     pub(super) canary: Option<Box<Canary>>,
@@ -200,6 +202,10 @@ impl Options {
         let pages = error_pages.as_ref().and_then(|pages| Some(ErrorPages::build(pages, live(&pages.pool)?)));
         let share_changes: Result<_, _> = share_changes.iter().map(ShareChanges::build).collect();
 
+        let balancer = Balancer::of_shares(balancing, &action.shares);
+        let share_pools = action.shares.iter().filter_map(|share| live(share.pool()?));
+        let _ring_users = share_pools.filter_map(|pool| balancer.ring_user(&pool)).collect();
+
         Ok(Options {
             query: query.clone(),
             host: action.options.computed_host().cloned(),
@@ -208,7 +214,8 @@ impl Options {
             buffer_response: *buffer_response,
             head_bytes: *response_head_bytes,
             retry: retry.clone(),
-            balancer: Balancer::of_shares(balancing, &action.shares),
+            balancer,
+            _ring_users,
             balancing_settings: *balancing_settings,
             compression: compression.clone(),
             canary: canary.transpose().map_err(|why| format!("canary: {why}"))?.map(Box::new),

@@ -9,6 +9,7 @@ use router::{CanaryDecision, CanaryRule, OverBudget, RequestInfo};
 
 use super::affinity::{Affinity, Session};
 use crate::protocol::final_status;
+use crate::upstream::member_sets::RingUser;
 use crate::upstream::{Pool, Pools, SendError, Strategy, ring};
 
 /// The destination of one request.
@@ -47,6 +48,7 @@ pub(super) enum Balancer {
 pub(super) struct Canary {
     pub(super) pool: Arc<Pool>,
     pub(super) balancer: Balancer,
+    _ring_user: Option<RingUser>,
     rule: CanaryRule,
     sticky: bool,
 }
@@ -133,6 +135,14 @@ impl Balancer {
         }
     }
 
+    /// Prepares the ring of `pool` if this balancer uses it.
+    pub(super) fn ring_user(&self, pool: &Pool) -> Option<RingUser> {
+        match self {
+            Balancer::LeastLoaded | Balancer::RoundRobin(_) => None,
+            Balancer::Hash(_) | Balancer::Cookie(_) => Some(RingUser::new(&pool.targets)),
+        }
+    }
+
     /// Returns the share that the request has a valid session with, whatever its weight.
     pub(super) fn share_of_session(&self, shares: &Shares, info: &RequestInfo<'_>) -> Option<usize> {
         let Balancer::Cookie(affinities) = self else { return None };
@@ -179,12 +189,9 @@ impl Canary {
             (Balancing::Cookie(_), Balancing::LeastLoaded) if sticky => main,
             (_, own) => own,
         };
-        Ok(Canary {
-            pool,
-            balancer: Balancer::new(balancing, [Some(&canary.pool)]),
-            rule: CanaryRule::new(&canary.rule)?,
-            sticky,
-        })
+        let balancer = Balancer::new(balancing, [Some(&canary.pool)]);
+        let _ring_user = balancer.ring_user(&pool);
+        Ok(Canary { pool, balancer, _ring_user, rule: CanaryRule::new(&canary.rule)?, sticky })
     }
 
     pub(super) fn matches(&self, info: &RequestInfo<'_>, main: &Balancer) -> Result<bool, OverBudget> {

@@ -28,11 +28,31 @@ pub struct Targets {
     lookup: Option<Box<Lookup>>,
     /// The number of loaded pools that use these targets as their member set.
     pools: AtomicUsize,
+    /// The number of [`RingUser`]s.
+    ring_users: AtomicUsize,
     /// Whether the member set has arrived. Only the members that join after that get a slow start.
     is_stored: AtomicBool,
     /// Locked while a member is compared with the others, so that concurrent ejections cannot exceed the limit.
     pub(super) next_comparison_ms: Mutex<u64>,
     pub(super) retry_budget: RetryBudget,
+}
+
+/// While this exists, the targets have a ring and their updates maintain it, so that no request has to build one.
+#[derive(Debug)]
+pub(crate) struct RingUser(Arc<Targets>);
+
+impl RingUser {
+    pub(crate) fn new(targets: &Arc<Targets>) -> RingUser {
+        targets.ring_users.fetch_add(1, Ordering::Relaxed);
+        targets.load().ring();
+        RingUser(Arc::clone(targets))
+    }
+}
+
+impl Drop for RingUser {
+    fn drop(&mut self) {
+        self.0.ring_users.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// The DNS name of an ExternalName pool.
@@ -50,8 +70,8 @@ pub struct MemberList {
     local: Box<[Group]>,
     /// The addresses of a family that this proxy has no route for. They are not members.
     unreachable: Box<[SocketAddr]>,
-    /// Built on first use.
-    ring: OnceLock<Box<Ring>>,
+    /// Built on first use, unless there is a [`RingUser`].
+    ring: OnceLock<Arc<Ring>>,
 }
 
 /// Members that take turns.
@@ -82,8 +102,14 @@ impl MemberList {
         self.local.iter().chain([&self.all])
     }
 
-    pub(crate) fn ring(&self) -> &Ring {
-        self.ring.get_or_init(|| Box::new(Ring::new(self.iter().map(|member| member.address))))
+    pub(crate) fn ring(&self) -> &Arc<Ring> {
+        self.ring.get_or_init(|| Arc::new(Ring::new(self.iter().map(|member| member.address))))
+    }
+
+    /// Returns the ring for the sorted `addresses` that replace this list.
+    fn next_ring(&self, addresses: &[SocketAddr]) -> Arc<Ring> {
+        let current: Vec<_> = self.iter().map(|member| member.address).collect();
+        if current == addresses { Arc::clone(self.ring()) } else { Arc::new(self.ring().updated(&current, addresses)) }
     }
 
     /// Returns the usable member that `key` hashes to.
@@ -141,6 +167,8 @@ impl Targets {
         addresses.dedup();
         let unreachable = take_unreachable(&mut addresses, has_route).into();
         let old = self.load();
+        let is_hashed = self.ring_users.load(Ordering::Relaxed) > 0;
+        let ring = if is_hashed { OnceLock::from(old.next_ring(&addresses)) } else { OnceLock::new() };
         for member in old.iter() {
             if addresses.binary_search(&member.address).is_err() {
                 member.signal_removal();
@@ -156,7 +184,7 @@ impl Targets {
         let find = |address| all.members.binary_search_by_key(address, |m| m.address).ok();
         let local = hints.iter().map(|hint| hint.iter().filter_map(find).map(|at| Arc::clone(&all.members[at])));
         let local = local.map(|members| Group::new(members.collect())).filter(|group| !group.members.is_empty());
-        self.members.store(Arc::new(MemberList { local: local.collect(), all, unreachable, ring: OnceLock::new() }));
+        self.members.store(Arc::new(MemberList { local: local.collect(), all, unreachable, ring }));
     }
 
     fn addresses(&self) -> Vec<SocketAddr> {
@@ -390,6 +418,7 @@ fn parse_addresses(set: &str, members: &[Arc<str>]) -> Result<Vec<SocketAddr>, M
 
 #[cfg(test)]
 mod tests {
+    use super::super::ring::points_of;
     use super::*;
 
     const SET: &str = "demo/web%3A80/tcp";
@@ -475,5 +504,31 @@ mod tests {
         assert_eq!(put(1), [10], "scaled from zero");
         members.remove(SET);
         assert_eq!(put(2), [100, 100], "a Service that is routed to again");
+    }
+
+    #[test]
+    fn a_set_has_a_ring_before_any_request_only_while_a_route_hashes() {
+        let members = Members::default();
+        let targets = members.targets(SET);
+        let ring = || targets.load().ring.get().cloned();
+        members.put(SET, texts(&["10.0.0.2:80"])).unwrap();
+        assert!(ring().is_none());
+
+        let first = RingUser::new(&targets);
+        assert!(ring().is_some(), "the first request would build the ring");
+        let second = RingUser::new(&targets);
+        drop(first);
+        members.put(SET, texts(&["10.0.0.2:80", "10.0.0.1:80"])).unwrap();
+        let updated = ring().unwrap();
+        for (number, member) in targets.load().iter().enumerate() {
+            assert!(points_of(member.address).all(|point| updated.find(point, |_| true) == Some(number)));
+        }
+
+        members.put(SET, texts(&["10.0.0.1:80", "10.0.0.2:80"])).unwrap();
+        assert!(Arc::ptr_eq(&updated, &ring().unwrap()), "the addresses are the same");
+
+        drop(second);
+        members.put(SET, texts(&["10.0.0.1:80"])).unwrap();
+        assert!(ring().is_none());
     }
 }

@@ -25,6 +25,10 @@ pub(crate) fn points_of(address: SocketAddr) -> impl Iterator<Item = u64> {
     split_mix(key_of(&address.to_string())).take(POINTS)
 }
 
+fn numbered_points((number, address): (usize, SocketAddr)) -> impl Iterator<Item = (u64, usize)> {
+    points_of(address).map(move |point| (point, number))
+}
+
 /// Returns the SplitMix64 sequence (Steele, Lea and Flood, 2014).
 fn split_mix(mut state: u64) -> impl Iterator<Item = u64> {
     std::iter::repeat_with(move || {
@@ -37,10 +41,36 @@ fn split_mix(mut state: u64) -> impl Iterator<Item = u64> {
 
 impl Ring {
     pub(crate) fn new(members: impl Iterator<Item = SocketAddr>) -> Ring {
-        let numbered = |(number, address)| points_of(address).map(move |point| (point, number));
-        let mut points: Box<[_]> = members.enumerate().flat_map(numbered).collect();
+        let mut points: Box<[_]> = members.enumerate().flat_map(numbered_points).collect();
         points.sort_unstable();
         Ring(points)
+    }
+
+    /// Returns the same ring as [`Ring::new`] for `new`, but hashes only the members that are not in `old`. `self` is
+    /// the ring of `old`, and both lists are sorted.
+    pub(crate) fn updated(&self, old: &[SocketAddr], new: &[SocketAddr]) -> Ring {
+        let mut new_numbers = vec![None; old.len()];
+        let mut added = Vec::new();
+        for (number, address) in new.iter().enumerate() {
+            match old.binary_search(address) {
+                Ok(old_number) => new_numbers[old_number] = Some(number),
+                Err(_) => added.extend(numbered_points((number, *address))),
+            }
+        }
+        added.sort_unstable();
+
+        // The remaining members keep their order, so their points are still sorted.
+        let remaining = self.0.iter().filter_map(|(point, old_number)| Some((*point, new_numbers[*old_number]?)));
+        let mut added = added.into_iter().peekable();
+        let mut points = Vec::with_capacity(new.len() * POINTS);
+        for point in remaining {
+            while let Some(earlier) = added.next_if(|added| *added < point) {
+                points.push(earlier);
+            }
+            points.push(point);
+        }
+        points.extend(added);
+        Ring(points.into())
     }
 
     /// Returns whether `key` is a member's point.
@@ -107,5 +137,22 @@ mod tests {
     fn every_version_chooses_the_same() {
         let chosen: Vec<_> = keys(12).filter_map(|key| ring(10).find(key, |_| true)).collect();
         assert_eq!(chosen, [0, 0, 1, 4, 9, 9, 2, 9, 6, 5, 8, 8], "an upgrade would move every session");
+    }
+
+    #[test]
+    fn an_updated_ring_equals_a_new_one() {
+        let subset = |bits: usize| Vec::from_iter((0..5).filter(|bit| bits & (1 << bit) != 0).map(address));
+        for old in (0..32).map(subset) {
+            let ring = Ring::new(old.iter().copied());
+            for new in (0..32).map(subset) {
+                assert_eq!(ring.updated(&old, &new).0, Ring::new(new.iter().copied()).0, "from {old:?} to {new:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_update_does_not_hash_a_remaining_member_again() {
+        let updated = Ring(Box::new([(7, 0)])).updated(&[address(2)], &[address(1), address(2)]);
+        assert_eq!(Vec::from_iter(updated.0.iter().filter(|(_, member)| *member == 1)), [&(7, 1)]);
     }
 }

@@ -7,7 +7,7 @@ use tokio::io::AsyncWriteExt;
 
 use crate::backend::{Backend, read_head, refusing, scripted};
 use crate::client::{connect, send};
-use crate::fixture::{Fixture, pool_name};
+use crate::fixture::{Fixture, pool_name, set_name};
 
 /// Sends a request with these header lines, and returns the backend's name and `Set-Cookie`.
 async fn visit(fixture: &Fixture, lines: &str) -> (String, Option<String>) {
@@ -186,6 +186,28 @@ async fn header_then_cookie_then_weight_decide_for_the_canary() {
         assert_eq!(visit(&fixture, &lines).await.0, expected, "{header:?}, {weight}, {lines:?}");
     }
     assert_eq!(reached(&canary_fixture(AlwaysOrNever, 500, false).await, "").await, "ab", "500 of 1000");
+}
+
+#[tokio::test]
+async fn only_the_services_of_a_route_that_hashes_have_a_ring_before_any_request() {
+    let mut fixture = canary_fixture(CanaryHeader::AlwaysOrNever, 500, false).await;
+    let (one, other) = two().await;
+    let hash = Balancing::Hash(Template(vec![Piece::Header("x-user".into())]));
+    fixture.serve("c.example", &[&one], |forward| forward.options.balancing = hash).await;
+    fixture.serve("d.example", &[&one], |forward| forward.options.balancing = Balancing::RoundRobin).await;
+
+    let services = ["a.example", "b.example", "c.example", "d.example"];
+    let with_ring = |fixture: &Fixture| {
+        let targets = services.map(|service| fixture.worker.members.targets(set_name(service).to_name().as_str()));
+        targets.map(|targets| format!("{:?}", targets.load()).contains("Ring("))
+    };
+    assert_eq!(with_ring(&fixture), [true, true, true, false]);
+
+    fixture.serve("c.example", &[&one], |_| {}).await;
+    for service in services {
+        fixture.members(service, &[&one, &other]);
+    }
+    assert_eq!(with_ring(&fixture), [true, true, false, false]);
 }
 
 #[tokio::test]
