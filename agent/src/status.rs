@@ -30,6 +30,8 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_stream::wrappers::{TcpListenerStream, UnixListenerStream};
 use tokio_stream::{Stream, StreamExt as _};
+use tower_http::CompressionLevel;
+use tower_http::compression::CompressionLayer;
 
 /// Maximum concurrent connections. Further ones wait.
 const CONNECTIONS: usize = 64;
@@ -153,10 +155,11 @@ impl Status {
 /// Returns the routes. With `admin`, `/metrics` also includes the metrics of `scalwsd`.
 fn router(status: Arc<Status>, admin: Option<Arc<Path>>) -> Router {
     let relays = Arc::new(Semaphore::new(RELAYS));
+    let metrics = any(move |State(status): State<Arc<Status>>| metrics(status, admin, relays));
     Router::new()
         .route("/healthz", any(healthz))
         .route("/readyz", any(readyz))
-        .route("/metrics", any(move |State(status): State<Arc<Status>>| metrics(status, admin, relays)))
+        .route("/metrics", metrics.layer(CompressionLayer::new().quality(CompressionLevel::Fastest)))
         .fallback((StatusCode::NOT_FOUND, "not found; try /healthz, /readyz or /metrics\n"))
         .with_state(status)
 }
@@ -182,9 +185,13 @@ async fn metrics(status: Arc<Status>, admin: Option<Arc<Path>>, relays: Arc<Sema
     {
         // Not buffered: this can be tens of megabytes, for each of many unauthenticated connections.
         let own = tokio_stream::once(Ok(Bytes::from(own.to_owned())));
-        Body::from_stream(own.chain(proxy.into_data_stream()).map(move |chunk| {
+        Body::from_stream(own.chain(proxy.into_data_stream()).then(move |chunk| {
             let _held = &permit;
-            chunk
+            async {
+                // The thread that compresses each chunk also applies pushes.
+                tokio::task::yield_now().await;
+                chunk
+            }
         }))
     } else {
         Body::from(text)
@@ -250,6 +257,9 @@ async fn proxy_metrics(admin: &Path) -> Option<Body> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use flate2::read::GzDecoder;
+    use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, VARY};
+    use hyper::service::Service as _;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpStream;
 
@@ -287,6 +297,39 @@ mod tests {
         assert_eq!([next().await, next().await], [Some("# EOF\n".to_owned()), None]);
         drop(chunks);
         assert_eq!(scrape(None).await.into_response().status(), StatusCode::OK);
+    }
+
+    #[tokio::test]
+    async fn a_scrape_is_compressed_only_if_the_client_accepts_gzip() {
+        let directory = tempfile::tempdir().unwrap();
+        let admin = directory.path().join("admin.sock");
+        let series = "scalwsd_route_requests_total{code=\"200\"} 1\n".repeat(2_000) + "# EOF\n";
+        let scalwsd = Router::new().route("/metrics", any(series.clone()));
+        tokio::spawn(accept_all(UnixListenerStream::new(UnixListener::bind(&admin).unwrap()), scalwsd));
+        let agent = TowerToHyperService::new(router(Arc::default(), Some(admin.into())));
+
+        // Prometheus sends `gzip`, or `identity` if its compression is disabled.
+        for (accepted, is_compressed) in [
+            (Some("gzip"), true),
+            (Some("zstd, gzip;q=0.5"), true),
+            (Some("identity"), false),
+            (Some("gzip;q=0"), false),
+            (Some("br"), false),
+            (None, false),
+        ] {
+            let mut request = http::Request::get("/metrics").body(Body::empty()).unwrap();
+            request.headers_mut().extend(accepted.map(|value| (ACCEPT_ENCODING, value.parse().unwrap())));
+            let (head, body) = agent.call(request).await.unwrap().into_parts();
+            assert_eq!(head.headers[VARY], "accept-encoding");
+            assert_eq!(head.headers.contains_key(CONTENT_ENCODING), is_compressed, "{accepted:?}");
+
+            let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+            assert_eq!(body.len() < series.len() / 10, is_compressed, "{accepted:?}");
+            let text =
+                if is_compressed { io::read_to_string(GzDecoder::new(&*body)) } else { io::read_to_string(&*body) };
+            let text = text.unwrap();
+            assert!(text.contains("scalws_agent_connected 0") && text.ends_with(&series), "{accepted:?}");
+        }
     }
 
     #[tokio::test]
