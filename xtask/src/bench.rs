@@ -15,6 +15,8 @@ enum Benchmark {
     Overload,
     /// WebSockets, event streams, slow downloads and slow uploads that fit a memory limit, compared with nginx
     Capacity,
+    /// Delay of changes, CPU time, memory and throughput, compared with Envoy Gateway and Traefik
+    Peers,
     /// Cost of pushing one change to many agents through a real controller
     Push,
     /// Time until the last of 1, 10 and 100 real proxies serves, after they start and after a change
@@ -54,6 +56,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Benchmark::Proxy => "proxy",
         Benchmark::Overload => "overload",
         Benchmark::Capacity => "capacity",
+        Benchmark::Peers => "peers",
         Benchmark::Push => "push",
         Benchmark::Replicas => "replicas",
         Benchmark::Views => "views",

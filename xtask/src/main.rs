@@ -16,6 +16,7 @@ mod log_events;
 mod markdown;
 mod mutants;
 mod nightly;
+mod peer;
 mod python;
 mod release;
 mod repository;
@@ -80,6 +81,9 @@ enum Verb {
     Fuzz(fuzz::Options),
     /// Run a benchmark on binaries that are built as they are shipped
     Bench(bench::Options),
+    /// Install a controller for `bench peers`, and print its path
+    #[command(hide = true)]
+    Peer { peer: peer::Peer },
     /// Run the long checks: all seeds, full model check, soak, upgrade, release, planted bugs, counts and fuzzing
     Nightly(nightly::Options),
     /// Build the programs, and collect the files that the Dockerfile copies into the images
@@ -107,6 +111,7 @@ fn run(verb: Verb) -> Result<()> {
         Verb::Site => site::run(),
         Verb::Fuzz(options) => fuzz::run(&options),
         Verb::Bench(options) => bench::run(&options),
+        Verb::Peer { peer } => peer::run(peer),
         Verb::Nightly(options) => nightly::run(&options),
         Verb::ImageContext(options) => release::context::run(&options),
         Verb::Release(options) => release::run(&options),

@@ -30,6 +30,7 @@ pub(crate) const MDBOOK: Tool = Tool { program: "mdbook", package: "mdbook=0.5.2
 pub(crate) const MYPY: Tool = Tool { program: "mypy", package: "mypy=2.3.0" };
 pub(crate) const RUFF: Tool = Tool { program: "ruff", package: "ruff=0.16.9" };
 pub(crate) const SHELLCHECK: Tool = Tool { program: "shellcheck", package: "shellcheck=0.11.0" };
+pub(crate) const TRAEFIK: Tool = Tool { program: "traefik", package: "traefik=3.7.1" };
 
 impl Tool {
     /// Returns the pinned version, which micromamba installs once into the user's cache. Without micromamba, returns

@@ -40,14 +40,16 @@ fn serial_address(serial: u64) -> String {
     format!("11.{}.{}.{}", serial / 65_536 % 256, serial / 256 % 256, serial % 256)
 }
 
-fn service(name: &str) -> Value {
+/// Returns a Service that maps port 80 to port 8080.
+pub fn service(name: &str) -> Value {
     json!({
         "apiVersion": "v1", "kind": "Service", "metadata": { "name": name, "namespace": NAMESPACE },
         "spec": { "ports": [{ "name": "http", "port": 80, "targetPort": 8080 }] },
     })
 }
 
-fn slice(name: &str, addresses: &[String]) -> Value {
+/// Returns the EndpointSlice `NAME-1` of a Service.
+pub fn slice(name: &str, addresses: &[String]) -> Value {
     let endpoints: Vec<Value> =
         addresses.iter().map(|address| json!({ "addresses": [address], "conditions": { "ready": true } })).collect();
     json!({

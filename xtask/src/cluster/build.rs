@@ -116,7 +116,7 @@ fn wait(mut child: Child, name: &str) -> Result<ExitStatus> {
 }
 
 /// Atomically points the link `name` at `build`.
-pub(super) fn link(builds: &Path, name: &str, build: &Path) -> Result<()> {
+pub(crate) fn link(builds: &Path, name: &str, build: &Path) -> Result<()> {
     std::fs::create_dir_all(builds)?;
     let current = builds.join(name);
     if std::fs::read_link(&current).is_ok_and(|there| there == build) {

@@ -6,6 +6,7 @@ mod cluster;
 mod counts;
 mod footprint;
 mod outage;
+mod peers;
 mod plot;
 mod proxy;
 mod push;
@@ -43,6 +44,8 @@ enum What {
     Overload(proxy::overload::Options),
     /// Count the WebSockets, event streams, downloads and uploads that fit a memory limit, compared with nginx
     Capacity(proxy::capacity::Options),
+    /// Compare changes, CPU time, memory and throughput with Envoy Gateway and Traefik
+    Peers(peers::Options),
     /// Measure pushing one change, by number of agents and routes
     Push(push::Options),
     /// Measure how soon 1, 10 and 100 real proxies serve after they start, and after a change
@@ -85,6 +88,7 @@ fn main() -> anyhow::Result<()> {
         What::Proxy(mut options) => proxy::run(&mut options, baseline.as_deref()),
         What::Overload(mut options) => proxy::overload::run(&mut options, baseline.as_deref()),
         What::Capacity(options) => proxy::capacity::run(&options, baseline.as_deref()),
+        What::Peers(mut options) => peers::run(&mut options),
         What::Push(mut options) => push::run(&mut options),
         What::Replicas(mut options) => replicas::run(&mut options),
         What::Views(mut options) => views::run(&mut options, baseline.as_deref()),

@@ -13,9 +13,9 @@ use crate::stats::Samples;
 const CIPHER: &str = "TLS_AES_128_GCM_SHA256";
 
 /// The result of one run, in which no request failed.
-pub(super) struct Run {
-    pub(super) requests: usize,
-    pub(super) elapsed: Duration,
+pub(crate) struct Run {
+    pub(crate) requests: usize,
+    pub(crate) elapsed: Duration,
     pub(super) p99: Duration,
 }
 
@@ -54,13 +54,13 @@ end
 
 /// A plain HTTP/1.1 load.
 #[derive(Clone, Copy)]
-pub(super) struct Wrk {
-    pub(super) connections: usize,
-    pub(super) path: &'static str,
+pub(crate) struct Wrk {
+    pub(crate) connections: usize,
+    pub(crate) path: &'static str,
     /// The size of the request body in bytes.
-    pub(super) upload: usize,
+    pub(crate) upload: usize,
     /// The size of its chunks in bytes. With 0, the request has a `Content-Length`.
-    pub(super) chunk: usize,
+    pub(crate) chunk: usize,
 }
 
 fn output(command: &mut Command) -> Result<String> {
@@ -71,13 +71,13 @@ fn output(command: &mut Command) -> Result<String> {
 }
 
 impl Wrk {
-    pub(super) fn run(self, server: &Server, hosts: usize, seconds: u64, dir: &Path) -> Result<Run> {
+    pub(crate) fn run(self, port: u16, hosts: usize, seconds: u64, dir: &Path) -> Result<Run> {
         let script = dir.join("wrk.lua");
         fs::write(&script, SCRIPT)?;
         let mut wrk = Command::new(installed("wrk", "wrk")?);
         wrk.args(["-t1", "--timeout=20", &format!("-c{}", self.connections), &format!("-d{seconds}"), "-s"])
             .arg(script);
-        wrk.arg(format!("http://127.0.0.1:{}{}", server.http, self.path));
+        wrk.arg(format!("http://127.0.0.1:{port}{}", self.path));
         let text = output(wrk.args([hosts, self.upload, self.chunk].map(|number| number.to_string())))?;
         let numbers: Vec<u64> = text.lines().last().unwrap_or_default().split(' ').flat_map(str::parse).collect();
         let [0, requests @ (1..), elapsed, p99] = numbers[..] else { anyhow::bail!("requests failed:\n{text}") };

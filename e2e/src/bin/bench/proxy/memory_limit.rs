@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 /// A cgroup, which is removed on drop if its processes have ended.
-pub(super) struct MemoryLimit {
+pub(crate) struct MemoryLimit {
     group: PathBuf,
     is_v2: bool,
 }

@@ -2,10 +2,10 @@
 
 pub(crate) mod capacity;
 mod client;
-mod generators;
+pub(crate) mod generators;
 mod memory_limit;
 pub(crate) mod overload;
-mod servers;
+pub(crate) mod servers;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -258,9 +258,9 @@ impl Bench<'_> {
             let wrk = Wrk { connections, path, upload, chunk: if row == Row::SmallChunks { 100 } else { 0 } };
             if hosts > 1 {
                 // The first request of a host pays for page faults and for its series of metrics.
-                wrk.run(server, hosts, 1 + hosts as u64 / 10_000, dir.path())?;
+                wrk.run(server.http, hosts, 1 + hosts as u64 / 10_000, dir.path())?;
             }
-            self.observe(server, || wrk.run(server, hosts, seconds, dir.path()))
+            self.observe(server, || wrk.run(server.http, hosts, seconds, dir.path()))
         };
         let h2load = |tls, arguments: &[&str], per_second: u64| {
             self.observe(server, || generators::h2load(server, tls, arguments, per_second * seconds, dir.path()))

@@ -24,8 +24,8 @@ pub(super) const GRPC_HOST: &str = "grpc.test";
 pub(super) const BODY: &str = "The backend returns this short text, which every proxy forwards.";
 pub(super) const MIB: usize = 1 << 20;
 /// The CPU of the proxies. Everything else runs on [`LOAD_CPU`].
-const PROXY_CPU: &str = "0";
-pub(super) const LOAD_CPU: &str = "1";
+pub(crate) const PROXY_CPU: &str = "0";
+pub(crate) const LOAD_CPU: &str = "1";
 
 /// The headers that `scalwsd` sets by default, with their values in nginx and in HAProxy.
 const FORWARDING: [(&str, &str, &str); 8] = [
@@ -90,7 +90,7 @@ fn exec_on(cpu: &str, limit: Option<&MemoryLimit>) -> String {
 }
 
 /// Starts nginx as a single process on `cpu`, with `http` as its `http` block.
-fn nginx(
+pub(crate) fn nginx(
     cpu: &str,
     limit: Option<&MemoryLimit>,
     dir: &Path,
