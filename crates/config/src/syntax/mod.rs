@@ -9,4 +9,5 @@ pub(crate) mod path;
 pub(crate) mod pattern;
 pub(crate) mod pattern_error;
 mod regex_cost;
+mod required_text;
 pub mod text;

@@ -16,7 +16,7 @@ use regex_syntax::hir::{Hir, HirKind, Look, Repetition};
 use super::automaton::{Automaton, Case, MatchBudget, OverBudget};
 use super::lookahead::{self, Split};
 use super::pattern_error::PatternError;
-use super::regex_cost;
+use super::{regex_cost, required_text};
 use crate::limits::{MATCH_TEXT_BYTES_MAX, PATTERN_BYTES_MAX};
 
 /// How deep groups may nest.
@@ -44,6 +44,7 @@ struct Compiled {
     required: Automaton,
     /// Matches what the negative lookaheads exclude.
     excluded: Option<Automaton>,
+    required_text: Box<[u8]>,
     bytes: usize,
 }
 
@@ -136,9 +137,13 @@ impl PatternCompiler {
 
         let Parsed { required, excluded, bytes } = self.parse(anchoring, text).map_err(|error| error.quoting(text))?;
         let groups = if anchoring == Anchoring::Path { WhichCaptures::All } else { WhichCaptures::None };
+        let required_text = match &required[..] {
+            [hir] if anchoring == Anchoring::Path => required_text::of(hir),
+            _ => Box::default(),
+        };
         let required = build(&required, groups)?;
         let excluded = if excluded.is_empty() { None } else { Some(build(&excluded, WhichCaptures::None)?) };
-        let compiled = Arc::new(Compiled { source: source.clone(), required, excluded, bytes });
+        let compiled = Arc::new(Compiled { source: source.clone(), required, excluded, required_text, bytes });
         in_use().insert(source, Arc::downgrade(&compiled));
         Ok(Pattern(compiled))
     }
@@ -232,6 +237,9 @@ fn without_optional_start(hir: Hir) -> Hir {
 }
 
 impl Pattern {
+    /// Separates the literals of [`Pattern::required_text`].
+    pub const GAP: u8 = required_text::GAP;
+
     /// Compiles a single regex with [`Anchoring::Path`]. Several of one object need a [`PatternCompiler`].
     pub fn of_path(text: &str) -> Result<Pattern, String> {
         PatternCompiler::new(PATTERN_BYTES_MAX).compile(Anchoring::Path, text)
@@ -257,6 +265,12 @@ impl Pattern {
     pub fn estimate(anchoring: Anchoring, text: &str) -> usize {
         let mut compiler = PatternCompiler::new(PATTERN_BYTES_MAX);
         compiler.check(anchoring, text).unwrap_or(compiler.used)
+    }
+
+    /// Returns the literals that every matching path contains in some ASCII case, whatever the [`Case`] of the search.
+    /// They are in lower case, and separated by [`Pattern::GAP`]. There are none without [`Anchoring::Path`].
+    pub fn required_text(&self) -> &[u8] {
+        &self.0.required_text
     }
 
     /// Returns whether the regex matches `text`.
