@@ -11,8 +11,9 @@ const FAN: usize = 1 << BITS;
 /// A leaf with more entries is split, unless all bits of the hash are used up.
 const LEAF_ENTRIES_MAX: usize = 16;
 
+/// A map with string keys. A clone shares its memory, and later changes do not affect the clone.
 #[derive(Debug)]
-pub(crate) struct SharedMap<V> {
+pub struct SharedMap<V> {
     root: Node<V>,
     len: usize,
 }
@@ -84,7 +85,8 @@ impl<V: Clone> SharedMap<V> {
         self.len
     }
 
-    pub(crate) fn get(&self, text: &str) -> Option<&V> {
+    /// Returns the value of a key.
+    pub fn get(&self, text: &str) -> Option<&V> {
         self.get_hashed(Hasher::of(text), text)
     }
 
@@ -107,14 +109,16 @@ impl<V: Clone> SharedMap<V> {
         }
     }
 
-    pub(crate) fn insert(&mut self, text: impl Into<Arc<str>>, value: V) {
+    /// Adds or replaces the value of a key.
+    pub fn insert(&mut self, text: impl Into<Arc<str>>, value: V) {
         let entry = Entry { text: text.into(), value };
         if self.root.insert(Hasher::of(&entry.text), entry, 0) {
             self.len += 1;
         }
     }
 
-    pub(crate) fn remove(&mut self, text: &str) {
+    /// Removes a key if the map has it.
+    pub fn remove(&mut self, text: &str) {
         let hash = Hasher::of(text);
         // Looked up first: a removal of what is not there must not copy anything.
         if self.get_hashed(hash, text).is_some() {

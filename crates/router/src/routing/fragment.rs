@@ -11,6 +11,7 @@ use http::HeaderName;
 
 use super::alias;
 use super::request::Request;
+use super::token::Token;
 
 /// The compiled routes of one source object for one domain, with a caller-defined payload.
 ///
@@ -313,6 +314,18 @@ impl Rule {
         self.conditions.as_ref().is_some_and(|conditions| conditions.method.is_some())
     }
 
+    /// Appends tokens that every matching request has. An exact or prefix path has none, because its list is found by
+    /// that path.
+    pub(crate) fn append_required_tokens(&self, tokens: &mut Vec<Token>) {
+        if self.indexed_path().is_none() {
+            tokens.extend(Token::of_regex(self.literal_text(), self.pattern().map_or(&[], Pattern::required_text)));
+        }
+        if let Some(conditions) = &self.conditions {
+            tokens.extend(conditions.headers.iter().map(|(name, rule)| Token::header(name, rule.exact())));
+            tokens.extend(conditions.query.iter().map(|(name, rule)| Token::parameter(name, rule.exact())));
+        }
+    }
+
     /// Evaluates the method, header and query conditions.
     pub(crate) fn matches_conditions(&self, request: &Request<'_>) -> bool {
         let Some(conditions) = &self.conditions else { return true };
@@ -418,6 +431,10 @@ impl Conditions {
 }
 
 impl ValueRule {
+    fn exact(&self) -> Option<&[u8]> {
+        if let ValueRule::Exact(wanted) = self { Some(wanted) } else { None }
+    }
+
     fn fits(&self, value: &[u8], request: &Request<'_>) -> bool {
         match self {
             ValueRule::Exact(wanted) => wanted == value,

@@ -9,9 +9,10 @@ use config::{HostName, MatchBudget, OverBudget};
 use http::HeaderMap;
 
 use super::access::{Access, Overlap};
+use super::entry::{Entry, Found};
 use super::fragment::{Fragment, PathRule};
 use super::request::Request;
-use super::table::{Entry, Found, HostTable, HostnameTable, Index};
+use super::table::{HostTable, HostnameTable, Index};
 use super::{alias, ambiguity};
 
 /// The steps for comparing the access control of two routes.

@@ -4,11 +4,15 @@ pub(crate) mod access;
 pub(crate) mod alias;
 pub(crate) mod ambiguity;
 mod domain_map;
+pub(crate) mod entry;
 pub(crate) mod fragment;
 mod hosts;
+mod list;
 pub(crate) mod matched_host;
+mod prefilter;
 mod request;
 pub(crate) mod table;
+mod token;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,6 +9,7 @@ use http::header::{CONTENT_TYPE, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::alias;
+use super::token::Token;
 
 /// A request being matched.
 pub(crate) struct Request<'r> {
@@ -28,6 +29,8 @@ pub(crate) struct Request<'r> {
     headers: &'r HeaderMap,
     query: Option<&'r str>,
     parameters: OnceCell<BTreeMap<Vec<u8>, Vec<u8>>>,
+    header_tokens: OnceCell<Vec<Token>>,
+    parameter_tokens: OnceCell<Vec<Token>>,
     pub(crate) budget: &'r MatchBudget,
 }
 
@@ -51,6 +54,8 @@ impl<'r> Request<'r> {
             headers,
             query,
             parameters: OnceCell::new(),
+            header_tokens: OnceCell::new(),
+            parameter_tokens: OnceCell::new(),
             budget,
         }
     }
@@ -119,7 +124,27 @@ impl<'r> Request<'r> {
 
     /// The first value of a query parameter, decoded (Gateway API, `HTTPQueryParamMatch`).
     pub(crate) fn parameter(&self, name: &[u8]) -> Option<&[u8]> {
-        self.parameters.get_or_init(|| read_query(self.query.unwrap_or(""))).get(name).map(Vec::as_slice)
+        self.parameters().get(name).map(Vec::as_slice)
+    }
+
+    fn parameters(&self) -> &BTreeMap<Vec<u8>, Vec<u8>> {
+        self.parameters.get_or_init(|| read_query(self.query.unwrap_or("")))
+    }
+
+    /// Returns the tokens for the presence and the value of each header.
+    pub(crate) fn header_tokens(&self) -> &[Token] {
+        self.header_tokens.get_or_init(|| {
+            let tokens = |name| [Token::header(name, None), Token::header(name, self.header(name).as_deref())];
+            self.headers.keys().flat_map(tokens).collect()
+        })
+    }
+
+    /// Returns the tokens for the presence and the value of each query parameter.
+    pub(crate) fn parameter_tokens(&self) -> &[Token] {
+        self.parameter_tokens.get_or_init(|| {
+            let all = self.parameters().iter();
+            all.flat_map(|(name, value)| [Token::parameter(name, None), Token::parameter(name, Some(value))]).collect()
+        })
     }
 }
 

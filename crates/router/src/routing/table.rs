@@ -1,14 +1,14 @@
 //! Merges and searches the routes of one domain on one listener.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{Captures, Domain, HostName, Pattern};
+use config::{Domain, HostName};
 
 use super::alias;
-use super::ambiguity::{self, offsets};
+use super::entry::Entry;
 use super::fragment::{Fragment, PathRule, Rule};
+use super::list::List;
 use super::request::Request;
 use crate::shared_map::{Hasher, SharedMap};
 
@@ -46,45 +46,9 @@ pub(crate) struct Index<F> {
     /// Keyed by the [`config::compared`] form of the path, in lower case.
     exact: SharedMap<List<F>>,
     prefix: SharedMap<List<F>>,
-    /// The regex matches.
-    unindexed: Option<List<F>>,
+    regexes: Option<List<F>>,
     /// The fragments that close a namespace, by that namespace. The empty name has all of them.
     closing: Option<Box<SharedMap<List<F>>>>,
-}
-
-/// A non-empty, ordered list of matches; usually one.
-#[derive(Debug)]
-enum List<F> {
-    One(Entry<F>),
-    Many(Arc<[Entry<F>]>),
-}
-
-/// One match of one fragment.
-#[derive(Debug)]
-pub(crate) struct Entry<F> {
-    pub(crate) fragment: Arc<Fragment<F>>,
-    claim: u32,
-}
-
-/// The match selected for a request.
-#[derive(Debug)]
-pub struct Found<'t, F> {
-    /// The fragment that it belongs to.
-    pub fragment: &'t Arc<Fragment<F>>,
-    /// The index in the fragment's claims and actions.
-    pub claim: usize,
-    /// False if the match failed to compile or closes its namespace. The request must then get 503.
-    pub built: bool,
-    /// The length of the matched prefix in the normalized path, in bytes. 0 for `/` and for other match types.
-    pub covered: usize,
-    /// The capture groups in the normalized path, if the match is a non-literal regex.
-    pub captures: Option<Captures>,
-}
-
-impl<F> Found<'_, F> {
-    pub(crate) fn matches_on_method(&self) -> bool {
-        self.fragment.rules()[self.claim].has_method()
-    }
 }
 
 impl<F> Clone for HostnameTable<F> {
@@ -101,89 +65,9 @@ impl<F> Default for Index<F> {
             alias_sensitive_fragments: 0,
             exact: SharedMap::default(),
             prefix: SharedMap::default(),
-            unindexed: None,
+            regexes: None,
             closing: None,
         }
-    }
-}
-
-impl<F> Clone for Entry<F> {
-    fn clone(&self) -> Entry<F> {
-        Entry { fragment: Arc::clone(&self.fragment), claim: self.claim }
-    }
-}
-
-impl<F> Clone for List<F> {
-    fn clone(&self) -> List<F> {
-        match self {
-            List::One(entry) => List::One(entry.clone()),
-            List::Many(entries) => List::Many(Arc::clone(entries)),
-        }
-    }
-}
-
-impl<F> List<F> {
-    fn of(entries: Vec<Entry<F>>) -> Option<List<F>> {
-        match <[Entry<F>; 1]>::try_from(entries) {
-            Ok([one]) => Some(List::One(one)),
-            Err(many) if many.is_empty() => None,
-            Err(many) => Some(List::Many(many.into())),
-        }
-    }
-
-    fn iter(&self) -> std::slice::Iter<'_, Entry<F>> {
-        match self {
-            List::One(entry) => std::slice::from_ref(entry).iter(),
-            List::Many(entries) => entries.iter(),
-        }
-    }
-}
-
-impl<F> Entry<F> {
-    pub(crate) fn rule(&self) -> &Rule {
-        &self.fragment.rules()[self.claim()]
-    }
-
-    pub(crate) fn claim(&self) -> usize {
-        self.claim as usize
-    }
-
-    /// Returns the namespace of the source object. It is empty for the fleet's default backend.
-    pub(crate) fn namespace(&self) -> &str {
-        self.fragment.key(self.claim()).tie.0
-    }
-
-    /// Locates the match in the path of `written`. `merged` is given if it selected the route.
-    pub(crate) fn found(&self, written: &Request<'_>, merged: Option<&Request<'_>>) -> Found<'_, F> {
-        let rule = self.rule();
-        let path = written.path();
-        let captures = rule.pattern().map(|pattern| captures(pattern, written, merged));
-        let covered = match &rule.path {
-            PathRule::Prefix(prefix) if **prefix != *"/" => match merged.map(Request::path) {
-                Some(merged) => offsets(path, merged.as_bytes(), true)[elements_end(merged, prefix)],
-                None => elements_end(path, prefix),
-            },
-            _ => 0,
-        };
-        Found { fragment: &self.fragment, claim: self.claim(), built: rule.built, covered, captures }
-    }
-
-    /// Returns the entry as the result for a request that it does not match.
-    pub(crate) fn found_closed(&self) -> Found<'_, F> {
-        Found { fragment: &self.fragment, claim: self.claim(), built: false, covered: 0, captures: None }
-    }
-
-    /// Keys should be unique within a host. If not, names break the tie so that all proxies agree.
-    pub(crate) fn order(&self, other: &Entry<F>) -> Ordering {
-        let keys = self.fragment.key(self.claim()).cmp(&other.fragment.key(other.claim()));
-        keys.then_with(|| {
-            if Arc::ptr_eq(&self.fragment, &other.fragment) {
-                Ordering::Equal
-            } else {
-                self.fragment.decoded_name().cmp(&other.fragment.decoded_name())
-            }
-        })
-        .then(self.claim.cmp(&other.claim))
     }
 }
 
@@ -238,14 +122,14 @@ impl<F> Index<F> {
     /// Returns the entry that takes the requests of `selected`, or those without a route. See
     /// [`config::Claims::closes_namespace`].
     pub(crate) fn closing(&self, selected: Option<&Fragment<F>>) -> Option<&Entry<F>> {
-        self.closing.as_ref()?.get(selected.and_then(Fragment::namespace).unwrap_or(""))?.iter().next()
+        self.closing.as_ref()?.get(selected.and_then(Fragment::namespace).unwrap_or(""))?.entries().first()
     }
 
     pub(crate) fn for_each(&self, visit: &mut impl FnMut(&Entry<F>)) {
         for lists in [&self.exact, &self.prefix] {
-            lists.for_each(&mut |_, list| list.iter().for_each(&mut *visit));
+            lists.for_each(&mut |_, list| list.entries().iter().for_each(&mut *visit));
         }
-        self.unindexed.iter().flat_map(List::iter).for_each(visit);
+        self.regexes.iter().flat_map(List::entries).for_each(visit);
     }
 
     pub(crate) fn has_grpc(&self) -> bool {
@@ -264,9 +148,7 @@ impl<F> Index<F> {
             return false;
         }
         // The search charges the budget for escapes, which are slow to convert to lower case.
-        if request.compared.contains('%')
-            || self.unindexed.is_some()
-            || self.exact.get(trimmed.unwrap_or(path)).is_some()
+        if request.compared.contains('%') || self.regexes.is_some() || self.exact.get(trimmed.unwrap_or(path)).is_some()
         {
             return true;
         }
@@ -299,42 +181,41 @@ impl<F> Index<F> {
                 && rule.matches_conditions(request)
         };
         let mut best: Option<&Entry<F>> = None;
-        let mut deferred = Vec::new();
+        let mut deferred = Deferred { entries: Vec::new(), lists: 0 };
+        let mut search = |list| {
+            if let Some(list) = list {
+                best = first_of(list, request, matches, best, &mut deferred);
+            }
+        };
+
         let mut hasher = Hasher::new();
         let path = request.lowercased.as_deref().unwrap_or(&request.compared);
         let bytes = path.as_bytes();
         for (at, byte) in bytes.iter().enumerate() {
-            // Every `/` but the first ends an element, and with it a prefix.
-            if *byte == b'/' && at > 0 {
-                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..at]), matches, best, &mut deferred);
+            // A later `/` ends an element, and with it a prefix. The prefix `/` is searched below.
+            if *byte == b'/' && at > 1 {
+                search(self.prefix.get_hashed(hasher.hash(), &path[..at]));
             }
             hasher.push(*byte);
             if at == 0 && bytes.len() > 1 {
-                best = first_of(self.prefix.get_hashed(hasher.hash(), &path[..1]), matches, best, &mut deferred);
+                search(self.prefix.get_hashed(hasher.hash(), &path[..1]));
             }
         }
-        best = first_of(self.prefix.get_hashed(hasher.hash(), path), matches, best, &mut deferred);
-        best = first_of(self.exact.get_hashed(hasher.hash(), path), matches, best, &mut deferred);
-        let mut regexes = self.unindexed_before(best);
-        if !deferred.is_empty() {
-            deferred.retain(|entry| best.is_none_or(|best| entry.order(best).is_lt()));
-            deferred.sort_by(|one, other| one.order(other));
-            for entry in deferred {
-                let (earlier, later) = regexes.split_at(regexes.partition_point(|other| other.order(entry).is_lt()));
-                let found = earlier.iter().find(|other| matches(other));
-                if found.is_some() || matches(entry) {
-                    return found.or(Some(entry));
-                }
-                regexes = later;
-            }
-        }
-        regexes.iter().find(|entry| matches(entry)).or(best)
-    }
+        search(self.prefix.get_hashed(hasher.hash(), path));
+        search(self.exact.get_hashed(hasher.hash(), path));
 
-    /// Returns the regex routes that precede `best`.
-    fn unindexed_before(&self, best: Option<&Entry<F>>) -> &[Entry<F>] {
-        let Some(all) = self.unindexed.as_ref().map(|list| list.iter().as_slice()) else { return &[] };
-        &all[..best.map_or(all.len(), |best| all.partition_point(|entry| entry.order(best) == Ordering::Less))]
+        let mut regexes = self.regexes.iter().flat_map(|list| list.candidates(request, best)).peekable();
+        for entry in deferred.before(best) {
+            while let Some(earlier) = regexes.next_if(|regex| regex.order(entry).is_lt()) {
+                if matches(earlier) {
+                    return Some(earlier);
+                }
+            }
+            if matches(entry) {
+                return Some(entry);
+            }
+        }
+        regexes.find(|entry| matches(entry)).or(best)
     }
 
     /// Returns the index with fragments removed and added. Each affected list is rebuilt once. Fragments with a
@@ -359,7 +240,7 @@ impl<F> Index<F> {
             fragments: self.fragments + added.len() - removed.len(),
             exact: self.exact.clone(),
             prefix: self.prefix.clone(),
-            unindexed: self.unindexed.clone(),
+            regexes: self.regexes.clone(),
             closing: self.closing.clone(),
         };
         let gone: BTreeSet<*const Fragment<F>> = removed.iter().map(Arc::as_ptr).collect();
@@ -371,12 +252,12 @@ impl<F> Index<F> {
         }
         for fragment in added.iter().filter(|fragment| fragment.hostname() == hostname) {
             for (claim, key) in ListKey::all(fragment) {
-                touched.entry(key).or_default().push(Entry { fragment: Arc::clone(fragment), claim });
+                touched.entry(key).or_default().push(Entry::new(fragment, claim));
             }
         }
         for (place, added_entries) in touched {
             let merge = |old: Option<&List<F>>| {
-                let kept = old.into_iter().flat_map(List::iter);
+                let kept = old.into_iter().flat_map(List::entries);
                 let kept = kept.filter(|entry| !gone.contains(&Arc::as_ptr(&entry.fragment)));
                 let mut list: Vec<Entry<F>> = kept.cloned().chain(added_entries).collect();
                 // Mostly two sorted runs, which a stable sort merges in one pass.
@@ -387,7 +268,7 @@ impl<F> Index<F> {
                 ListKey::Exact(path) => put(&mut index.exact, &path, merge),
                 ListKey::Prefix(path) => put(&mut index.prefix, &path, merge),
                 ListKey::Closing(namespace) => put(index.closing.get_or_insert_default(), &namespace, merge),
-                ListKey::Unindexed => index.unindexed = merge(index.unindexed.as_ref()),
+                ListKey::Regexes => index.regexes = merge(index.regexes.as_ref()),
             }
         }
         index
@@ -399,7 +280,7 @@ impl<F> Index<F> {
 enum ListKey {
     Exact(Arc<str>),
     Prefix(Arc<str>),
-    Unindexed,
+    Regexes,
     Closing(Arc<str>),
 }
 
@@ -416,31 +297,9 @@ impl ListKey {
         match &rule.path {
             PathRule::Exact(path) => ListKey::Exact(key(path)),
             PathRule::Prefix(path) => ListKey::Prefix(key(path)),
-            PathRule::Regex(..) | PathRule::Literal(_) => ListKey::Unindexed,
+            PathRule::Regex(..) | PathRule::Literal(_) => ListKey::Regexes,
         }
     }
-}
-
-/// Returns the groups of the first form of the path that matches. They refer to the path of `written`, so a rewrite
-/// preserves its escapes. There are none once the budget is spent.
-fn captures(pattern: &Pattern, written: &Request<'_>, merged: Option<&Request<'_>>) -> Captures {
-    let path = written.path();
-    if ambiguity::is_plain(path) {
-        return pattern.captures(path, written.budget).unwrap_or_default();
-    }
-    let merged = merged.into_iter().flat_map(Request::encodings).map(|form| (form, true));
-    let mut forms = written.encodings().map(|form| (form, false)).chain(merged);
-    let Some((form, is_merged)) = forms.find(|(form, _)| written.is_match(pattern, form)) else {
-        return Captures::default();
-    };
-    let offsets = offsets(path, form, is_merged);
-    pattern.captures(form, written.budget).unwrap_or_default().map_offsets(|at| offsets[at])
-}
-
-/// Returns where `prefix` ends in `path`. Counts segments, because the two may be encoded differently.
-fn elements_end(path: &str, prefix: &str) -> usize {
-    let elements = prefix.bytes().filter(|byte| *byte == b'/').count();
-    path.match_indices('/').nth(elements).map_or(path.len(), |(at, _)| at)
 }
 
 fn put<F>(map: &mut SharedMap<List<F>>, path: &Arc<str>, merge: impl FnOnce(Option<&List<F>>) -> Option<List<F>>) {
@@ -450,23 +309,46 @@ fn put<F>(map: &mut SharedMap<List<F>>, path: &Arc<str>, merge: impl FnOnce(Opti
     }
 }
 
+/// The exact and prefix matches with a regex condition, which wait until the best match without a regex is known.
+struct Deferred<'t, F> {
+    entries: Vec<&'t Entry<F>>,
+    /// The number of lists that added entries. Those of one list are in order.
+    lists: usize,
+}
+
+impl<'t, F> Deferred<'t, F> {
+    /// Returns the entries that precede `best`, in order.
+    fn before(&mut self, best: Option<&Entry<F>>) -> &[&'t Entry<F>] {
+        if self.lists > 1 {
+            // A stable sort only merges the sorted runs.
+            self.entries.sort_by(|one, other| one.order(other));
+        }
+        let end = self.entries.partition_point(|entry| best.is_none_or(|best| entry.order(best).is_lt()));
+        &self.entries[..end]
+    }
+}
+
 /// Returns the earlier of `best` and the first entry that `matches` accepts. Entries with a regex condition are added
 /// to `deferred` instead.
 fn first_of<'t, F>(
-    list: Option<&'t List<F>>,
+    list: &'t List<F>,
+    request: &Request<'_>,
     matches: impl Fn(&Entry<F>) -> bool,
-    best: Option<&'t Entry<F>>,
-    deferred: &mut Vec<&'t Entry<F>>,
+    mut best: Option<&'t Entry<F>>,
+    deferred: &mut Deferred<'t, F>,
 ) -> Option<&'t Entry<F>> {
-    for entry in list.into_iter().flat_map(List::iter) {
-        if best.is_some_and(|best| best.order(entry) == Ordering::Less) {
+    let deferred_before = deferred.entries.len();
+    for entry in list.candidates(request, best) {
+        if entry.rule().has_regex_condition {
+            deferred.entries.push(entry);
+        } else if matches(entry) {
+            best = Some(entry);
             break;
         }
-        if entry.rule().has_regex_condition {
-            deferred.push(entry);
-        } else if matches(entry) {
-            return Some(entry);
-        }
     }
+    deferred.lists += usize::from(deferred.entries.len() > deferred_before);
     best
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,11 +1,12 @@
-//! Tests that a request whose matching budget is spent gets no route, and whose regexes can spend it.
+//! Tests that a request whose matching budget is spent gets no route, whose regexes can spend it, and
+//! that the steps do not grow with the paths of a host.
 
 use config::{
     Claims, Domain, FragmentName, HeaderMatch, ListenerName, Match, ObjectRef, OrderKey, PathMatch, QueryMatch,
     ValueMatch,
 };
 use http::HeaderMap;
-use router::{Change, Fragment, MatchBudget, MatchError, OverBudget, Router};
+use router::{Access, Change, Fragment, MatchBudget, MatchError, OverBudget, Router};
 
 /// Takes the whole budget on a long run of `a`, which it does not match.
 const COSTLY: &str = ".*.{0,9000}[^a/]";
@@ -36,8 +37,9 @@ fn find(routes: Vec<Match>) -> (Result<Option<String>, MatchError>, usize) {
     find_path(routes, &format!("/a/{}", "a".repeat(6_000)))
 }
 
-fn find_path(routes: Vec<Match>, path: &str) -> (Result<Option<String>, MatchError>, usize) {
-    let router: Router<String, ()> = Router::default().update(routes.into_iter().enumerate().map(|(number, one)| {
+/// Returns a router with one fragment for each route. Its payload is the namespace.
+fn router_of(routes: Vec<Match>) -> Router<String, ()> {
+    Router::default().update(routes.into_iter().enumerate().map(|(number, one)| {
         let namespace = one.key.tie.0.clone();
         let source = ObjectRef { kind: "HTTPRoute".into(), namespace: namespace.as_str().into(), name: "r".into() };
         let name = FragmentName { source, domain: Domain::any(), variant: number.to_string() };
@@ -54,7 +56,16 @@ fn find_path(routes: Vec<Match>, path: &str) -> (Result<Option<String>, MatchErr
             matches: vec![one],
         };
         Change::Fragment(Fragment::new(name, claims, namespace))
-    }));
+    }))
+}
+
+/// Returns the position of a fragment's route in the argument of [`router_of`].
+fn position(fragment: &Fragment<String>) -> String {
+    FragmentName::from_name(fragment.name()).expect("a fragment's name").variant
+}
+
+fn find_path(routes: Vec<Match>, path: &str) -> (Result<Option<String>, MatchError>, usize) {
+    let router = router_of(routes);
     let long = "a".repeat(6_000);
     let headers = HeaderMap::from_iter([("x".parse().expect("a name"), long.parse().expect("a value"))]);
     let host = router.find_host(ListenerName::tcp(80), "a.io").expect("the host");
@@ -117,4 +128,56 @@ fn a_route_spends_nothing_on_the_exclusive_hostname_of_another_namespace() {
     for costly in costly_routes(2) {
         assert_eq!(find(vec![costly, route("exclusive", 1, prefix("/b"))]), (Ok(None), 0));
     }
+}
+
+#[test]
+fn the_steps_of_a_request_do_not_grow_with_the_regex_paths_of_its_host() {
+    for (regex, path) in [
+        ("(?i)/api/v[0-9]+/svc-N(/|$)(.*)", "/api/v1/svc-N/items/17"),
+        ("(?i)/svc-N/v1(/|$)(.*)", "/svc-N/v1/items/17"),
+        ("(?i)/svc-N/", "/svc-N/items/17"),
+        ("(?:/[^/]+/svc-N/[^/]+/(items|documents))$", "/eu/svc-N/17/items"),
+    ] {
+        let router = |count: u32| {
+            let numbered = |number: u32| PathMatch::Regex(regex.replace('N', &(1_000 + number).to_string()));
+            let routes = (0..count).map(|number| route("open", 1 + number, numbered(number)));
+            router_of(routes.chain([route("open", 0, prefix("/"))]).collect())
+        };
+        let routers = [router(50), router(500)];
+
+        // The first and the last regex of both routers, and no regex.
+        for numbers in [["1049", "1499"], ["1000", "1000"], ["none", "none"]] {
+            for (suffix, is_protected) in [("", false), ("", true), ("/My%20Files", false), ("/My%20Files", true)] {
+                let steps = |at: usize| {
+                    let host = routers[at].find_host(ListenerName::tcp(80), "a.io").expect("the host");
+                    let path = path.replace('N', numbers[at]) + suffix;
+                    let access = |fragment: &Fragment<String>, _| {
+                        Some(Access { tls_only: is_protected && position(fragment) == "1", ..Access::default() })
+                    };
+                    let budget = MatchBudget::default();
+                    let found = host.route_by_access("GET", &path, &HeaderMap::new(), None, &budget, access);
+                    assert!(matches!(found, Ok(Some(_))), "{regex} {path}");
+                    budget.used()
+                };
+                let [few, many] = [0, 1].map(steps);
+                assert!(many <= 2 * few, "{regex} {numbers:?} {suffix}: {few} steps among 50, {many} among 500");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_alias_of_a_protected_path_is_found_among_many_regexes() {
+    let numbered = |number| PathMatch::Regex(format!("/api/v[0-9]+/svc-{number}/admin$"));
+    let routes = (0..100).map(|number| route("open", 1, numbered(number)));
+    let router = router_of(routes.chain([route("open", 0, prefix("/"))]).collect());
+    let host = router.find_host(ListenerName::tcp(80), "a.io").expect("the host");
+    let access =
+        |fragment: &Fragment<String>, _| Some(Access { tls_only: position(fragment) == "42", ..Access::default() });
+    let error = |path| host.route_by_access("GET", path, &HeaderMap::new(), None, &Default::default(), access).err();
+
+    for path in ["/api/v1/SVC-42/admin", "/api/v1/svc-42/admin/", "/api/v1/svc-42;a/Admin", "/api/v1%5Csvc-42/admin"] {
+        assert_eq!(error(path), Some(MatchError::Ambiguous), "{path}");
+    }
+    assert_eq!(error("/api/v1/SVC-43/admin"), None);
 }
