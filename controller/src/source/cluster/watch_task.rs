@@ -8,7 +8,7 @@ use futures_util::future::OptionFuture;
 use tokio::sync::{Semaphore, mpsc, watch};
 use translate::{Change, Object};
 
-use super::crd;
+use super::crd::CrdCheck;
 use super::failure::FailureKind;
 use super::policy_gate::{PolicyGate, PolicyWatch};
 use super::state::{Update, WatchKey, WatchStates};
@@ -78,6 +78,7 @@ impl WatchTask {
     pub(super) async fn run(mut self) {
         let mut control = Control::default();
         let mut forbidden = None;
+        let mut crd_check = CrdCheck::default();
         loop {
             self.wait(&mut control).await;
             let outputs = self.watcher.kind.take();
@@ -109,7 +110,7 @@ impl WatchTask {
             if !outputs.is_empty() {
                 let written = self.watcher.kind.cache.take_written();
                 let seen = Seen::written(at, SystemTime::now() - at.elapsed(), written);
-                let is_crd_deleted = crd::is_cause(&outputs, &mut self.watcher).await;
+                let is_crd_deleted = crd_check.is_cause(&outputs, &mut self.watcher).await;
 
                 // An update that is larger than the queue takes all of it.
                 let bytes = outputs.iter().map(event_bytes).sum::<usize>().min(QUEUE_BYTES as usize);
