@@ -38,6 +38,7 @@ pub mod source;
 mod status_writer;
 pub mod tasks;
 pub mod telemetry;
+mod tick;
 pub mod traffic;
 pub mod webhook;
 

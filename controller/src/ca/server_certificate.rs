@@ -11,8 +11,6 @@ use super::metrics::ExpiryGauge;
 
 /// The certificate is renewed after half of this.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// Short, because handshakes can fail between a clock jump or CA change and the next check.
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Issues a certificate and returns the TLS configurations for enrollment and push.
 pub(crate) fn slots(ca: &Ca, metrics: &ExpiryGauge) -> anyhow::Result<(tls::TlsSlot, tls::TlsSlot)> {
@@ -33,7 +31,8 @@ pub(crate) async fn renew(
     let mut made = SystemTime::now();
     let mut by = ca.load_full();
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        // Often, because handshakes can fail between a clock jump or CA change and the next check.
+        crate::tick::next().await;
         let now = SystemTime::now();
         let present = ca.load_full();
         if !is_due(made, now) && Arc::ptr_eq(&by, &present) {

@@ -7,9 +7,8 @@ use tokio::sync::{Notify, watch};
 
 use super::election::ElectionState;
 use crate::report::StatusView;
+use crate::tick;
 
-/// Time is counted in checks, so that a suspended process does not lose any.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a leader may take to complete its initial sync, or to verify its cache.
 const LIMIT: Duration = Duration::from_secs(15);
 const MAX_LIMIT: Duration = Duration::from_secs(120);
@@ -50,7 +49,8 @@ impl Deadline {
             // Each term starts the verification again, so a fixed limit could keep a slow one from ever completing.
             Some(Progress::Verifying) => MAX_LIMIT.min(LIMIT * 2u32.pow(self.failed_verifications.min(8))),
         };
-        self.waited += CHECK_INTERVAL;
+        // Time is counted in checks, so that a suspended process does not lose any.
+        self.waited += tick::INTERVAL;
         if self.waited < limit {
             return false;
         }
@@ -69,7 +69,7 @@ pub(crate) async fn step_down_unless_publishing(
 ) {
     let mut deadline = Deadline::default();
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tick::next().await;
         let holds_lease = matches!(*state.borrow(), ElectionState::Leading { .. });
         let progress = holds_lease.then(|| {
             report.read(|report| match fleets.is_published() {
@@ -92,7 +92,7 @@ mod tests {
 
     /// Returns the whole seconds until the replica steps down, if it does within an hour.
     fn seconds(deadline: &mut Deadline, progress: Option<Progress>) -> Option<u64> {
-        (1..14_400).find(|_| deadline.check(progress)).map(|checks| (CHECK_INTERVAL * checks).as_secs())
+        (1..4_800).find(|_| deadline.check(progress)).map(|checks| (tick::INTERVAL * checks).as_secs())
     }
 
     #[test]

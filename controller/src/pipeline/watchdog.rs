@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use rustix::process::Pid;
 use translate::{Change, ClusterState};
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const MIN_LIMIT: Duration = Duration::from_secs(20);
 /// One change can affect every object. Unoptimized builds are much slower.
 const PER_OBJECT_OR_KIB: Duration = Duration::from_millis(if cfg!(debug_assertions) { 10 } else { 1 });
@@ -56,7 +55,7 @@ impl Watchdog {
     /// Returns when a step exceeds its limit. A thread cannot be stopped, so the process must then exit.
     pub(crate) async fn run(self) -> anyhow::Error {
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            crate::tick::next().await;
             let mut step = self.0.lock();
             let Some(armed) = &mut *step else { continue };
             let Some(now) = cpu_time(armed.thread) else { continue };

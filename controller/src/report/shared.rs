@@ -13,7 +13,8 @@ use translate::FleetName;
 
 use super::{AgentEvent, ExpectedPods, Report, WorkloadPods};
 
-const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval of health checks while a change waits to be counted as on time or late.
+const TIMING_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The report with its lock and its clock.
 #[derive(Debug)]
@@ -21,13 +22,16 @@ pub struct SharedReport {
     /// Fair, so that a reader that relocks for each chunk of objects cannot starve a publication.
     report: FairMutex<Report>,
     revision: watch::Sender<u64>,
+    /// Whether the status writer has objects to check.
+    has_dirty: watch::Sender<bool>,
     started: Instant,
 }
 
 impl SharedReport {
     /// Creates the report, whose clock counts from `started`.
     pub(crate) fn new(report: Report, started: Instant) -> SharedReport {
-        SharedReport { report: FairMutex::new(report), revision: watch::Sender::new(0), started }
+        let has_dirty = watch::Sender::new(false);
+        SharedReport { report: FairMutex::new(report), revision: watch::Sender::new(0), has_dirty, started }
     }
 
     /// Calls `read` with the report locked.
@@ -40,7 +44,11 @@ impl SharedReport {
         let mut report = self.report.lock();
         let value = change(&mut report);
         let revision = report.revision();
+        // Under the lock, so that an older value cannot replace a newer one.
+        let has_dirty = report.status_targets().has_dirty();
+        self.has_dirty.send_if_modified(|old| std::mem::replace(old, has_dirty) != has_dirty);
         drop(report);
+
         self.revision.send_if_modified(|old| std::mem::replace(old, revision) != revision);
         value
     }
@@ -48,6 +56,12 @@ impl SharedReport {
     /// Subscribes to the report's revision.
     pub fn subscribe(&self) -> watch::Receiver<u64> {
         self.revision.subscribe()
+    }
+
+    /// Waits until the status writer has objects to check.
+    pub(crate) async fn wait_for_dirty(&self) {
+        // `self` has the sender, so the channel cannot close.
+        let _ = self.has_dirty.subscribe().wait_for(|has_dirty| *has_dirty).await;
     }
 
     /// Returns the microseconds since the controller started.
@@ -89,7 +103,12 @@ impl SharedReport {
     /// Periodically checks for unresponsive or lagging agents and for expired certificates.
     pub(crate) async fn check_health_periodically(&self) -> Infallible {
         loop {
-            tokio::time::sleep(HEALTH_CHECK_INTERVAL).await;
+            if self.read(Report::is_timing_changes) {
+                tokio::time::sleep(TIMING_INTERVAL).await;
+            } else {
+                crate::tick::next().await;
+            }
+
             self.update(|report| {
                 report.check_health(self.now_us());
                 report.set_wall_clock(Timestamp::now().as_second());

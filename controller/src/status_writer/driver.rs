@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::OptionFuture;
 use k8s_openapi::jiff::Timestamp;
 use tokio::task::JoinSet;
 
@@ -22,8 +23,12 @@ use crate::report::conditions::status_targets::WriteQueue;
 use crate::source::api_server::Connections;
 use crate::source::cluster::Stored;
 
-/// The polling interval. Polling keeps a push from having to wake this task.
-const TICK: Duration = Duration::from_millis(100);
+/// How long new work waits, so that checks do not compete with the push that caused them, and handle many changes at once.
+const BATCH_DELAY: Duration = Duration::from_millis(50);
+/// The interval at which a write that waits for its turn is tried again.
+const READY_INTERVAL: Duration = Duration::from_millis(100);
+/// Timers of many keys are handled together, at the cost of some precision.
+const MIN_TIMER: Duration = Duration::from_millis(25);
 /// The maximum number of concurrent requests.
 const MAX_IN_FLIGHT: usize = 8;
 /// The number of objects checked before yielding to other tasks.
@@ -106,7 +111,15 @@ impl<'a> Driver<'a> {
             for fleet in touched {
                 self.check(&(fleet, Part::Status));
             }
-            self.step(MoreWork::No, pending()).await;
+
+            let mut changes = revision.clone();
+            let changed_or_tick = async {
+                tokio::select! {
+                    Ok(()) = changes.changed() => tokio::time::sleep(2 * BATCH_DELAY).await,
+                    () = crate::tick::next() => {}
+                }
+            };
+            self.step(MoreWork::No, changed_or_tick).await;
         }
     }
 
@@ -132,8 +145,12 @@ impl<'a> Driver<'a> {
             // Otherwise no push wakes this task.
             let is_waiting = self.queue.has_waiting();
             let acknowledged = async {
-                if !is_waiting || changes.changed().await.is_err() {
+                if !is_waiting {
                     pending::<()>().await;
+                }
+                if revision == seen {
+                    // The report has the sender, so the channel cannot close.
+                    let _ = changes.changed().await;
                 }
                 tokio::time::sleep(Duration::from_micros(wake_at_us.saturating_sub(now_us))).await;
             };
@@ -198,7 +215,7 @@ impl<'a> Driver<'a> {
         self.budget.take(elapsed_us.min(MAX_CHUNK_US), CHECK_TIME, began_us);
     }
 
-    /// Sends due writes, then waits for a response, a timer, the next tick or `wake`, unless more work is ready.
+    /// Sends due writes, then waits for a response, a timer, dirty objects or `wake`, unless more work is ready.
     async fn step(&mut self, more_work: MoreWork, wake: impl Future<Output = ()>) {
         let report = &self.writer.report;
         let due: Vec<_> = from_fn(|| self.queue.due(report.now_us())).take(self.unchanged_limit).collect();
@@ -207,14 +224,19 @@ impl<'a> Driver<'a> {
         self.send_ready();
         self.report_depth(self.queue.depth());
 
-        // Timers of many keys are handled together, at the cost of some precision.
         let timer = self.queue.next_timer().map(|at| Duration::from_micros(at.saturating_sub(report.now_us())));
-        let pause = timer.map_or(TICK, |timer| timer.clamp(TICK / 4, TICK));
+        let retry = self.queue.has_ready().then_some(READY_INTERVAL);
+        let pause = timer.into_iter().chain(retry).min().map(|pause| tokio::time::sleep(pause.max(MIN_TIMER)));
+        let dirty = async {
+            report.wait_for_dirty().await;
+            tokio::time::sleep(BATCH_DELAY).await;
+        };
         tokio::select! {
             biased;
             Some(Ok(response)) = self.requests.join_next() => self.handle_response(response),
             () = tokio::task::yield_now(), if more_work == MoreWork::Yes || due.len() == CHUNK => {}
-            () = tokio::time::sleep(pause) => {}
+            Some(()) = OptionFuture::from(pause) => {}
+            () = dirty => {}
             () = wake => {}
         }
 
@@ -368,6 +390,8 @@ mod tests {
                 driver.check_unchanged(&keys);
                 driver.step(MoreWork::Yes, pending()).await;
             }
+            // Only work that waits makes a step end.
+            writer.report.update(|report| report.track_dirty(WriteQueue::Parents));
             while driver.unchanged_limit == 0 {
                 driver.step(MoreWork::No, pending()).await;
             }

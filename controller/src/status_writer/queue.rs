@@ -264,6 +264,11 @@ impl Queue {
         self.entries.values().any(|entry| entry.awaited_since.is_some())
     }
 
+    /// Returns whether any write waits for its turn.
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
     /// Returns when the next timer expires.
     pub(super) fn next_timer(&self) -> Option<u64> {
         self.timers.next()

@@ -68,6 +68,11 @@ pub(crate) struct StatusTargets {
 }
 
 impl StatusTargets {
+    /// Returns whether any queue has objects to check.
+    pub(in crate::report) fn has_dirty(&self) -> bool {
+        self.dirty.values().any(|dirty| !dirty.objects.is_empty() || !dirty.kinds.is_empty())
+    }
+
     /// Marks an object's status as possibly changed.
     pub(in crate::report) fn mark_dirty(&mut self, object: &ObjectId) {
         if self.dirty.is_empty() || !self.all.contains_key(object) {

@@ -96,6 +96,11 @@ impl Report {
         }
     }
 
+    /// Returns whether a change waits for a health check to count it as on time or late.
+    pub(crate) fn is_timing_changes(&self) -> bool {
+        self.leads() && self.proxies.fleets.values().any(|fleet| fleet.lag.timeliness.has_pending())
+    }
+
     /// Starts to time the latest publication of a fleet, whose change the controller saw at `seen_us`.
     pub(crate) fn time_change(&mut self, name: &FleetName, seen_us: u64) {
         if self.leads()

@@ -26,6 +26,11 @@ impl Timeliness {
         }
     }
 
+    /// Returns whether a change has not been counted yet.
+    pub(super) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     /// Counts the changes that are live or overdue, given the version and member version of each ready proxy. Without
     /// any, the pending changes do not count. A change that becomes live between two calls counts at the second, so
     /// none is taken for faster than it was.
