@@ -2,6 +2,7 @@
 //!
 //! The file is split at `---` and between JSON objects first, so that a syntax error affects only its own document.
 
+use std::convert::identity;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use serde_json::Value;
 use translate::{DecodeError, Object, ObjectKind};
 use zeroize::Zeroizing;
 
+use crate::packed::Packed;
 use crate::yaml;
 use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
 
@@ -106,13 +108,21 @@ pub struct RawDocument<'a> {
     /// The source, which may contain keys.
     pub text: &'a str,
     /// The value of the document, or the items of a list.
-    pub values: Result<Vec<Value>, ManifestError>,
+    pub values: Result<Vec<Packed>, ManifestError>,
+}
+
+impl RawDocument<'_> {
+    /// Unpacks the values one at a time. An invalid document has none.
+    pub fn unpacked(&self) -> impl Iterator<Item = Value> {
+        self.values.iter().flatten().map(Packed::value)
+    }
 }
 
 /// Parses each document in the [`text`] of a file, whether or not it is a manifest.
 pub fn raw_documents(file: &str) -> Vec<RawDocument<'_>> {
     let parse = |(line, text)| {
-        let values = yaml::values(text, file.len()).map_err(|error| offset_line(error, line));
+        let values =
+            yaml::values(text, file.len(), |value| Packed::new(&value)).map_err(|error| offset_line(error, line));
         RawDocument { line, text, values }
     };
     chunks(file).into_iter().map(parse).collect()
@@ -121,7 +131,7 @@ pub fn raw_documents(file: &str) -> Vec<RawDocument<'_>> {
 /// Parses a file into undecoded objects of any kind, with one error per invalid document.
 pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
     let flatten = |document: RawDocument<'_>| match document.values {
-        Ok(values) => values.into_iter().map(Ok).collect(),
+        Ok(values) => values.iter().map(|packed| Ok(packed.value())).collect(),
         Err(error) => vec![Err(error)],
     };
     raw_documents(&text(bytes)).into_iter().flat_map(flatten).collect()
@@ -130,7 +140,7 @@ pub fn values(bytes: &[u8]) -> Vec<Result<Value, ManifestError>> {
 fn outcomes(chunk: &str, line: usize, file_len: usize) -> Vec<Outcome> {
     #[cfg(test)]
     assert!(!chunk.contains(tests::PANICS), "injected panic");
-    let error = match yaml::values(chunk, file_len) {
+    let error = match yaml::values(chunk, file_len, identity) {
         Ok(values) if values.len() > MAX_FILE_OBJECTS => ManifestError::TooManyObjects { objects: values.len() },
         Ok(values) => return values.into_iter().map(decode).collect(),
         Err(error) => offset_line(error, line),

@@ -2,7 +2,7 @@
 //!
 //! - `watch`: [`Directory`] turns `inotify` events into object changes.
 //! - `scan`: walks the directory and reads files, subject to `rules`. [`read`] does so once.
-//! - `documents`, `yaml`, `node`: parse the bytes of one file into objects.
+//! - `documents`, `yaml`, `node`: parse the bytes of one file into objects. `packed` stores an undecoded one.
 //! - `index`: tracks which file owns each object, and keeps the last valid version.
 //!
 //! The behavior is specified in `docs/reference/manifest-folder.md`.
@@ -11,6 +11,7 @@ mod documents;
 mod index;
 mod inotify;
 mod node;
+mod packed;
 mod path;
 mod rules;
 mod scan;
@@ -19,6 +20,7 @@ mod yaml;
 
 pub use documents::{Document, Outcome, PANIC_MESSAGE, RawDocument, decode, documents, raw_documents, text, values};
 pub use index::{Content, DUPLICATE, FileFinding, INVALID, Index, UNREADABLE};
+pub use packed::Packed;
 pub use path::{FilePath, display_path};
 pub use rules::{Unreadable, is_scanned};
 pub use scan::{FileBytes, count_files, read, read_files, read_values};

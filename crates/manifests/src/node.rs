@@ -11,18 +11,54 @@ use serde_json::{Map, Value};
 
 const MERGE_KEY: &str = "<<";
 
-/// A YAML node. The parser must pass on merge keys and duplicate keys. No error quotes the file.
-pub(crate) struct Node(pub(crate) Value);
+/// The field of a list that has its objects.
+pub(crate) const ITEMS: &str = "items";
 
-impl<'de> Deserialize<'de> for Node {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Node, D::Error> {
-        deserializer.deserialize_any(NodeVisitor).map(Node)
+/// A YAML document. The parser must pass on merge keys and duplicate keys. No error quotes the file.
+///
+/// If [`ITEMS`] is an array, each entry is a string for [`from_json`], so that a large list is never one tree in memory.
+pub(crate) struct Root(pub(crate) Value);
+
+impl<'de> Deserialize<'de> for Root {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Root, D::Error> {
+        Node::Root.deserialize(deserializer).map(Root)
     }
 }
 
-struct NodeVisitor;
+/// Parses the text of a serialized value. The parser of [`Value`] itself would misread a key that it reserves.
+pub(crate) fn from_json(text: &str) -> Value {
+    Node::Other.deserialize(&mut serde_json::Deserializer::from_str(text)).unwrap_or_default()
+}
 
-impl<'de> Visitor<'de> for NodeVisitor {
+/// The position of a node in its document.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Node {
+    Root,
+    /// The value of [`ITEMS`] in the root.
+    Items,
+    Other,
+}
+
+impl Node {
+    fn of_field(self, key: &str) -> Node {
+        if self == Node::Root && key == ITEMS { Node::Items } else { Node::Other }
+    }
+
+    /// Returns an entry of this node in the form that [`Root`] describes.
+    fn stored(self, entry: Value) -> Value {
+        if self == Node::Items { entry.to_string().into() } else { entry }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Node {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Node {
     type Value = Value;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -64,8 +100,8 @@ impl<'de> Visitor<'de> for NodeVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
         let mut entries = Vec::new();
-        while let Some(Node(entry)) = access.next_element()? {
-            entries.push(entry);
+        while let Some(entry) = access.next_element_seed(Node::Other)? {
+            entries.push(self.stored(entry));
         }
         Ok(Value::Array(entries))
     }
@@ -73,9 +109,9 @@ impl<'de> Visitor<'de> for NodeVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
         let mut mapping = Mapping::default();
         while let Some(key) = access.next_key_seed(NewKey(&mapping))? {
-            let Node(value) = access.next_value()?;
+            let value = access.next_value_seed(self.of_field(&key))?;
             if key == MERGE_KEY {
-                mapping.merge(value).map_err(A::Error::custom)?;
+                mapping.merge(value, self).map_err(A::Error::custom)?;
             } else {
                 mapping.only_merged.remove(&key);
                 mapping.entries.insert(key, value);
@@ -94,8 +130,8 @@ struct Mapping {
 }
 
 impl Mapping {
-    /// Applies the value of a merge key. In a list of mappings, the first one with a key wins.
-    fn merge(&mut self, value: Value) -> Result<(), &'static str> {
+    /// Applies the value of a merge key to the mapping `node`. In a list of mappings, the first one with a key wins.
+    fn merge(&mut self, value: Value, node: Node) -> Result<(), &'static str> {
         let sources = match value {
             Value::Array(sources) => sources,
             Value::Null => Vec::new(),
@@ -105,7 +141,10 @@ impl Mapping {
             let Value::Object(source) = source else {
                 return Err("the value of << must be a mapping or a list of mappings");
             };
-            for (key, value) in source {
+            for (key, mut value) in source {
+                for entry in value.as_array_mut().into_iter().flatten() {
+                    *entry = node.of_field(&key).stored(entry.take());
+                }
                 if self.entries.insert(key.clone(), value).is_none() {
                     self.only_merged.insert(key);
                 }

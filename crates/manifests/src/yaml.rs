@@ -1,11 +1,13 @@
 //! Parses YAML or JSON text into untyped values, with limits on alias expansion.
 
+use std::convert::identity;
+
 use serde_json::Value;
 use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::granit_parser::ErrorKind;
 use serde_saphyr::{DuplicateKeyPolicy, Error, ExternalMessageSource, MergeKeyPolicy};
 
-use crate::node::Node;
+use crate::node::{self, ITEMS, Root};
 use crate::{MAX_FILE_BYTES, MAX_FILE_OBJECTS, ManifestError};
 
 /// The number of nodes to which aliases may expand a file. Its scalars may expand to [`MAX_FILE_BYTES`].
@@ -22,22 +24,23 @@ const MAX_DEPTH: usize = 64;
 const MAX_ITEM_TYPE_BYTES: usize = 128;
 
 /// Parses the objects in `text`, which is part of a file of `file_len` bytes. Like `kubectl apply`, skips empty
-/// documents and flattens lists.
+/// documents and flattens lists. `convert` gets each object in turn, so that it can make the object smaller.
 ///
 /// # Errors
 /// Fails on invalid YAML, a duplicate key, or if aliases expand `text` beyond its share of the file's limits. Shares
 /// are proportional to length, so an alias bomb cannot spend that of another document.
-pub(crate) fn values(text: &str, file_len: usize) -> Result<Vec<Value>, ManifestError> {
+pub(crate) fn values<T>(text: &str, file_len: usize, convert: impl Fn(Value) -> T) -> Result<Vec<T>, ManifestError> {
     let mut objects = Vec::new();
-    for Node(document) in parse(text, file_len)? {
+    for Root(document) in parse(text, file_len)? {
         if !document.is_null() {
-            push_flat(document, &mut objects);
+            let read_item = |item: Value| node::from_json(item.as_str().unwrap_or_default());
+            visit_flat(document, read_item, &mut |object| objects.push(convert(object)));
         }
     }
     Ok(objects)
 }
 
-fn parse(text: &str, file_len: usize) -> Result<Vec<Node>, ManifestError> {
+fn parse(text: &str, file_len: usize) -> Result<Vec<Root>, ManifestError> {
     let per_byte = |limit: usize| (limit / file_len.max(1)).max(MIN_PER_BYTE);
     let share = text.len().saturating_mul(per_byte(MAX_EXPANDED_NODES).min(MAX_NODES_PER_BYTE));
     let nodes = share.min(text.len().max(MAX_FILE_BYTES) / MIN_BYTES_PER_NODE);
@@ -55,7 +58,7 @@ fn parse(text: &str, file_len: usize) -> Result<Vec<Node>, ManifestError> {
             enforce_alias_anchor_ratio: false,
         },
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: usize::MAX },
-        // `Node` handles both.
+        // `Root` handles both.
         merge_keys: MergeKeyPolicy::AsOrdinary,
         duplicate_keys: DuplicateKeyPolicy::PassThrough,
         // kubectl reads YAML 1.1, in which 0600 is 384.
@@ -67,13 +70,15 @@ fn parse(text: &str, file_len: usize) -> Result<Vec<Node>, ManifestError> {
     serde_saphyr::from_multiple_with_options(text, options).map_err(|error| manifest_error(&error))
 }
 
-/// Adds an object, or the items of a list at any depth.
-fn push_flat(mut document: Value, objects: &mut Vec<Value>) {
+/// Visits an object, or the items of a list at any depth. `read_item` restores an entry of the document's `items`.
+fn visit_flat(mut document: Value, read_item: fn(Value) -> Value, visit: &mut dyn FnMut(Value)) {
     let is_list = document["kind"].as_str().is_some_and(|kind| kind.ends_with("List"));
-    let items = match document.get_mut("items") {
-        Some(Value::Array(items)) if is_list => std::mem::take(items),
-        _ => return objects.push(document),
-    };
+    let Some(Value::Array(items)) = document.get_mut(ITEMS) else { return visit(document) };
+    let items = std::mem::take(items).into_iter().map(read_item);
+    if !is_list {
+        document[ITEMS] = items.collect();
+        return visit(document);
+    }
 
     let item_type = item_type(&document);
     for mut item in items {
@@ -83,7 +88,7 @@ fn push_flat(mut document: Value, objects: &mut Vec<Value>) {
             item["apiVersion"] = api_version.into();
             item["kind"] = kind.into();
         }
-        push_flat(item, objects);
+        visit_flat(item, identity, visit);
     }
 }
 
@@ -141,7 +146,7 @@ mod tests {
     use serde_json::json;
 
     fn values(file: &str) -> Result<Vec<Value>, ManifestError> {
-        super::values(file, file.len())
+        super::values(file, file.len(), identity)
     }
 
     #[test]
@@ -171,6 +176,16 @@ mod tests {
     fn a_list_counts_as_its_items() {
         let file = "kind: List\napiVersion: v1\nitems:\n- kind: A\n- kind: B\n";
         assert_eq!(values(file).unwrap(), [json!({"kind": "A"}), json!({"kind": "B"})]);
+    }
+
+    #[test]
+    fn items_keep_their_values_in_lists_and_in_other_documents() {
+        let items = json!([{"$serde_json::private::RawValue": "1"}, "text", 0.5, [1], {"items": ["nested"]}]);
+        for field in [format!("items: {items}"), format!("items: [replaced], <<: {{items: {items}}}")] {
+            assert_eq!(json!(values(&format!("{{{field}, kind: List}}")).unwrap()), items);
+            assert_eq!(values(&format!("{{{field}, kind: Menu}}")).unwrap(), [json!({"kind": "Menu", "items": items})]);
+        }
+        assert_eq!(values("{kind: List, items: {a: [1]}}").unwrap(), [json!({"kind": "List", "items": {"a": [1]}})]);
     }
 
     #[test]
@@ -286,7 +301,7 @@ mod tests {
         // Small expansions matter too, because a file can contain many.
         let short = "a: &a [x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: [*b,*b,*b,*b,*b,*b,*b,*b,*b]\n";
         assert!(values(short).is_ok());
-        assert_eq!(super::values(short, 1_000 * short.len()), Err(ManifestError::TooLargeExpanded));
+        assert_eq!(super::values(short, 1_000 * short.len(), identity), Err(ManifestError::TooLargeExpanded));
         // One long scalar with many aliases.
         let long = format!("a: &a {}\nb: [{}]\n", "x".repeat(100_000), "*a,".repeat(900));
         assert_eq!(values(&long), Err(ManifestError::TooLargeExpanded));

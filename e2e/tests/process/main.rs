@@ -10,6 +10,7 @@ mod guides;
 mod healing;
 mod host_owners;
 mod hostile_manifests;
+mod large_input;
 mod lint_cluster;
 mod logins;
 mod offloaded_tls;

@@ -167,8 +167,10 @@ impl Cluster {
     pub async fn for_each(&self, query: &str, mut visit: impl FnMut(Value)) -> Result<(), ClientError> {
         let mut next = String::new();
         loop {
-            let page = self.get(&format!("{query}limit={PAGE}&continue={next}")).await?;
-            for mut item in list(&page["items"]).iter().filter_map(|item| item.as_object().cloned()) {
+            let mut page = self.get(&format!("{query}limit={PAGE}&continue={next}")).await?;
+            let items = page.get_mut("items").and_then(Value::as_array_mut).map(std::mem::take);
+            for item in items.unwrap_or_default() {
+                let Value::Object(mut item) = item else { continue };
                 // List items carry no `kind` or `apiVersion`.
                 item.insert("kind".to_owned(), text(&page["kind"]).trim_end_matches("List").into());
                 item.insert("apiVersion".to_owned(), page["apiVersion"].clone());

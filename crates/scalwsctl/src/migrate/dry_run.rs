@@ -20,6 +20,7 @@ use super::placeholders::{Need, placeholder, references};
 use super::plan::{FLEET, Plan};
 use super::report::{Compatibility, IngressReport, Remark, Report, Summary};
 use crate::cli::ACME_NAMESPACE;
+use crate::output::progress;
 
 /// Annotations without which the same clients get the same responses.
 pub(super) const DISPENSABLE: &[&str] = &[
@@ -42,6 +43,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
     let unrendered = nginx.unrendered(inventory, &mut left_out);
     let (cluster_state, assumed) = cluster_state(inventory, plan, &selected, &settings, acme)?;
     let fleet_id = ObjectId::new(ObjectKind::ProxyFleet, NamespacedName::new(FLEET.0, FLEET.1));
+    progress::show("translating");
     let translation = translate(&cluster_state);
     let of_fleet = translation.drafts.get(&fleet_id).into_iter().flat_map(|draft| &draft.findings);
     let unusable = of_fleet.filter(|finding| finding.reason == Reason::SettingInvalid);
@@ -50,7 +52,7 @@ pub(super) fn run(inventory: &Inventory, nginx: &Nginx, plan: &Plan, acme: bool)
     );
 
     let index = IngressIndex::of(&selected, &settings);
-    let reports = selected.iter().map(|ingress| {
+    let reports = progress::track("assessing Ingresses", selected.iter()).map(|ingress| {
         let mut remarks = BTreeSet::from_iter(differences::for_ingress(ingress, &index, &settings));
         let planned = plan.remarks.get(ingress.key()).map_or(&[][..], Vec::as_slice);
         let with_advice = |remark: Remark| {
@@ -144,7 +146,7 @@ pub(super) fn cluster_state(
         }
     }
     let existing = inventory.all(ObjectKind::RoutePolicy).chain(inventory.all(ObjectKind::ReferenceGrant));
-    existing.filter_map(|(_, object)| Object::from_value(object.clone()).ok()).for_each(&mut put);
+    existing.filter_map(|(_, object)| Object::from_value(object).ok()).for_each(&mut put);
     for object in &plan.objects {
         put(Object::from_value(object.clone())?);
     }
@@ -157,7 +159,7 @@ pub(super) fn cluster_state(
     }
     let mut assumed = BTreeSet::new();
     for (id, needs) in needs.into_iter().filter(|(id, _)| !inventory.absent.contains(id)) {
-        if let Some(Ok(object)) = inventory.get(&id).cloned().map(Object::from_value) {
+        if let Some(Ok(object)) = inventory.get(&id).map(Object::from_value) {
             put(object);
         } else if let Ok(object) = Object::from_value(placeholder(&id, &needs)?) {
             put(object);
@@ -167,8 +169,7 @@ pub(super) fn cluster_state(
     let is_placeholder = |slice: &translate::objects::EndpointSlice| {
         slice.service().is_some_and(|name| assumed.contains(&ObjectId::new(ObjectKind::Service, name)))
     };
-    let slices =
-        inventory.all(ObjectKind::EndpointSlice).filter_map(|(_, slice)| Object::from_value(slice.clone()).ok());
+    let slices = inventory.all(ObjectKind::EndpointSlice).filter_map(|(_, slice)| Object::from_value(slice).ok());
     slices.filter(|object| matches!(object, Object::EndpointSlice(slice) if !is_placeholder(slice))).for_each(put);
     Ok((cluster_state, assumed))
 }

@@ -1,10 +1,10 @@
-//! Stores the input objects as raw JSON, because the typed model omits Deployments and most ConfigMap data.
+//! Stores the input objects as packed JSON, because the typed model omits Deployments and most ConfigMap data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use anyhow::Result;
-use manifests::display_path;
+use manifests::{Packed, display_path};
 use serde_json::Value;
 use translate::objects::WorkloadKind;
 use translate::{DecodeError, NamespacedName, Object, ObjectId, ObjectKind};
@@ -12,6 +12,7 @@ use translate::{DecodeError, NamespacedName, Object, ObjectId, ObjectKind};
 use super::metric_users::MetricUser;
 use super::{nginx_chart, other_gateways};
 use crate::client::cluster::text;
+use crate::output::progress;
 use crate::repository::helm::Release;
 use crate::repository::{Cause, Repository, Unchecked, implemented_kind, kinds, namespace_of};
 
@@ -28,8 +29,8 @@ const KINDS: [ObjectKind; 8] = [
 
 #[derive(Default)]
 pub(super) struct Inventory {
-    objects: BTreeMap<ObjectId, Value>,
-    workloads: BTreeMap<(WorkloadKind, NamespacedName), Value>,
+    objects: BTreeMap<ObjectId, Packed>,
+    workloads: BTreeMap<(WorkloadKind, NamespacedName), Packed>,
     /// Objects for which the API server returned 404. Other missing objects may exist.
     pub(super) absent: BTreeSet<ObjectId>,
     /// Errors for unreadable input.
@@ -67,13 +68,14 @@ impl Inventory {
         }
 
         let manifests = repository.manifests.into_iter();
-        let mut objects = Vec::from_iter(manifests.map(|it| (display_path(&it.place.file), it.value)));
+        let mut objects = Vec::from_iter(manifests.map(|it| (display_path(&it.place.file), it.packed)));
         for release in repository.releases {
             if !release.is_ingress_nginx() {
                 inventory.releases.push(release);
                 continue;
             }
-            objects.extend(nginx_chart::objects(&release).into_iter().map(|it| (release.reference.clone(), it)));
+            objects
+                .extend(nginx_chart::objects(&release).iter().map(|it| (release.reference.clone(), Packed::new(it))));
             if release.has_other_values {
                 inventory.unread.push(format!(
                     "{} has values in other files or objects, which were not read; add them to: {}",
@@ -82,7 +84,8 @@ impl Inventory {
                 ));
             }
         }
-        for (source, object) in objects {
+        for (source, packed) in progress::track("collecting objects", objects.into_iter()) {
+            let object = packed.value();
             inventory.unread.extend(describe_bad_kind(&object).map(|error| format!("{source}: {error}")));
             if let Err(error) = inventory.add_once(object) {
                 inventory.unread.push(format!("{source}: {error}"));
@@ -97,7 +100,7 @@ impl Inventory {
             inventory
                 .objects
                 .entry(ObjectId::new(ObjectKind::ConfigMap, key(&map.value)))
-                .or_insert_with(|| map.value.clone());
+                .or_insert_with(|| Packed::new(&map.value));
         }
         inventory.other_files = repository.other_files;
         inventory
@@ -112,9 +115,9 @@ impl Inventory {
     fn add_once(&mut self, object: Value) -> Result<(), String> {
         let first = match workload_id(&object) {
             Some(id) => self.workloads.get(&id),
-            None => id(&object).and_then(|id| self.get(&id)),
+            None => id(&object).and_then(|id| self.objects.get(&id)),
         };
-        if first.is_some_and(|first| *first != object) {
+        if first.is_some_and(|first| first.value() != object) {
             return Err(format!(
                 "{}/{} is defined twice; using the first. Render overlays and charts before running migrate",
                 text(&object["kind"]),
@@ -127,9 +130,9 @@ impl Inventory {
 
     pub(super) fn add(&mut self, object: Value) {
         if let Some(id) = workload_id(&object) {
-            self.workloads.insert(id, object);
+            self.workloads.insert(id, Packed::new(&object));
         } else if let Some(id) = id(&object) {
-            self.objects.insert(id, object);
+            self.objects.insert(id, Packed::new(&object));
         } else {
             self.count_other_gateway(&object);
             self.metric_users.extend(MetricUser::of(&object));
@@ -137,21 +140,21 @@ impl Inventory {
     }
 
     /// Returns the Deployments and then the DaemonSets.
-    pub(super) fn workloads(&self) -> impl Iterator<Item = (&NamespacedName, &Value)> {
-        self.workloads.iter().map(|((_, name), object)| (name, object))
+    pub(super) fn workloads(&self) -> impl Iterator<Item = (&NamespacedName, Value)> {
+        self.workloads.iter().map(|((_, name), object)| (name, object.value()))
     }
 
-    pub(super) fn get(&self, id: &ObjectId) -> Option<&Value> {
-        self.objects.get(id)
+    pub(super) fn get(&self, id: &ObjectId) -> Option<Value> {
+        self.objects.get(id).map(Packed::value)
     }
 
-    pub(super) fn all(&self, kind: ObjectKind) -> impl Iterator<Item = (&NamespacedName, &Value)> {
-        self.objects.iter().filter(move |(id, _)| id.kind() == kind).map(|(id, object)| (id.key(), object))
+    pub(super) fn all(&self, kind: ObjectKind) -> impl Iterator<Item = (&NamespacedName, Value)> {
+        self.objects.iter().filter(move |(id, _)| id.kind() == kind).map(|(id, object)| (id.key(), object.value()))
     }
 
     /// Returns whether the object was neither read nor confirmed absent.
     pub(super) fn is_unavailable(&self, id: &ObjectId) -> bool {
-        self.get(id).is_none() && !self.absent.contains(id)
+        !self.objects.contains_key(id) && !self.absent.contains(id)
     }
 
     /// Returns the data of the ConfigMap `namespace/name`, which is empty if it is known not to exist.
@@ -168,8 +171,8 @@ impl Inventory {
 
     /// Like [`Inventory::data`], but keeps the whitespace around each value.
     pub(super) fn untrimmed_data(&self, name: &NamespacedName) -> Option<BTreeMap<String, String>> {
-        let data =
-            self.get(&ObjectId::new(ObjectKind::ConfigMap, name.clone()))?["data"].as_object().into_iter().flatten();
+        let map = self.get(&ObjectId::new(ObjectKind::ConfigMap, name.clone()))?;
+        let data = map["data"].as_object().into_iter().flatten();
         let raw = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         Some(data.filter(|(_, value)| !value.is_null()).map(|(key, value)| (key.clone(), raw(value))).collect())
     }

@@ -48,7 +48,7 @@ use serde_json::Value;
 
 use crate::cli::{MigrateArguments, TargetApi};
 use crate::exit_code::{UNKNOWN, USAGE};
-use crate::output::{print_error, print_out, sanitize, show};
+use crate::output::{print_error, print_out, progress, sanitize, show};
 use inventory::Inventory;
 use nginx::{AmbiguousTarget, Nginx};
 pub(crate) use placeholders::{PASSWORD_HASH, self_signed};
@@ -69,6 +69,7 @@ fn examine(arguments: &MigrateArguments) -> Result<u8> {
     let inventory =
         if arguments.cluster { fetch::inventory(arguments)? } else { Inventory::read(&arguments.manifests)? };
     let nginx = Nginx::find(&inventory, arguments)?;
+    progress::show("converting settings and snippets");
     let mut plan = convert(&inventory, &nginx, arguments, overrides);
     if arguments.to == Some(TargetApi::Gateway) {
         gateway::convert(&inventory, &nginx, &mut plan, acme == Some(true))?;

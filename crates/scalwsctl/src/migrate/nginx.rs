@@ -49,8 +49,8 @@ impl Nginx {
     /// Fails if several installations match: one is often internal, and a shared fleet would expose it.
     pub(super) fn find(inventory: &Inventory, arguments: &MigrateArguments) -> Result<Nginx, AmbiguousTarget> {
         let mut found = Vec::from_iter(inventory.workloads().filter_map(|(name, workload)| {
-            let nginx = Nginx::with(flags(&name.namespace, workload)?, inventory);
-            Some(Nginx { workload: Some((name.clone(), workload.clone())), ..nginx })
+            let nginx = Nginx::with(flags(&name.namespace, &workload)?, inventory);
+            Some(Nginx { workload: Some((name.clone(), workload)), ..nginx })
         }));
         if found.is_empty() {
             let maps =
@@ -116,7 +116,7 @@ impl Nginx {
         let is_default =
             |class: &Value| class["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true";
         self.is_on("--watch-ingress-without-class")
-            || inventory.all(ObjectKind::IngressClass).any(|(name, class)| is_default(class) && self.classes.contains(&*name.name))
+            || inventory.all(ObjectKind::IngressClass).any(|(name, class)| is_default(&class) && self.classes.contains(&*name.name))
             // Application manifests usually include no IngressClass.
             || inventory.all(ObjectKind::IngressClass).next().is_none()
     }
@@ -172,14 +172,14 @@ impl Nginx {
 
     /// Returns the keys of the ConfigMap that have no value, and for which an empty string would not be the default.
     /// `kubectl apply` drops such a key, while `kubectl create` and server-side apply store an empty string.
-    pub(super) fn ambiguous_keys<'a>(&self, inventory: &'a Inventory) -> Vec<&'a str> {
+    pub(super) fn ambiguous_keys(&self, inventory: &Inventory) -> Vec<String> {
         let Some(name) = self.config_map.clone() else { return Vec::new() };
         let Some(map) = inventory.get(&ObjectId::new(ObjectKind::ConfigMap, name)) else { return Vec::new() };
 
         let without_value = map["data"].as_object().into_iter().flatten().filter(|(_, value)| value.is_null());
         let differs =
             |key: &&str| key.ends_with("-locations") || matches!(typed_keys::read(key, ""), Reading::Instead(_));
-        without_value.map(|(key, _)| key.as_str()).filter(differs).collect()
+        without_value.map(|(key, _)| key.as_str()).filter(differs).map(str::to_owned).collect()
     }
 
     /// Returns the keys of the ConfigMap with the values that are in effect, without those that ingress-nginx ignores.
@@ -232,7 +232,7 @@ impl Nginx {
                 *sorted.left_out.entry("(outside --watch-namespace)".to_owned()).or_default() += 1;
                 continue;
             }
-            match Object::from_value(plan.ingresses.get(name).unwrap_or(object).clone()) {
+            match Object::from_value(plan.ingresses.get(name).cloned().unwrap_or(object)) {
                 Ok(Object::Ingress(ingress)) => sorted.selected.push(NginxIngress::new(ingress, prefix)),
                 Err(DecodeError::Invalid { field, value, why, .. }) => {
                     sorted.invalid.push((name.clone(), invalid(&field, &value, &why)))

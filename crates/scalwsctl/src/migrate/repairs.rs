@@ -82,9 +82,8 @@ pub(super) fn add(inventory: &Inventory, nginx: &Nginx, writes: bool, plan: &mut
             // The query of a URL may have credentials.
             let shown = value.split('?').next().unwrap_or(value);
             plan.remark(key, Remark::new(result, about, format!("{problem}; --write sets {annotation} to {shown}")));
-            let original = inventory.get(&ObjectId::new(ObjectKind::Ingress, key.clone()));
-            if writes && let Some(original) = original {
-                let manifest = plan.ingresses.entry(key.clone()).or_insert_with(|| original.clone());
+            if writes && let Some(original) = inventory.get(&ObjectId::new(ObjectKind::Ingress, key.clone())) {
+                let manifest = plan.ingresses.entry(key.clone()).or_insert(original);
                 manifest["metadata"]["annotations"][format!("{}/{annotation}", nginx.prefix())] = value.into();
             }
         }

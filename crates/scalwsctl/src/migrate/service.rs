@@ -89,7 +89,7 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan) {
 }
 
 /// Returns the Services that lead to the proxy ports of ingress-nginx, the one whose address it publishes first.
-fn find<'a>(inventory: &'a Inventory, nginx: &Nginx) -> Vec<(&'a NamespacedName, &'a Value)> {
+fn find<'a>(inventory: &'a Inventory, nginx: &Nginx) -> Vec<(&'a NamespacedName, Value)> {
     let published = nginx.flags.get("--publish-service").and_then(|name| named(name, ""));
     let selects = |name: &NamespacedName, service: &Value| {
         let selector = &service["spec"]["selector"];

@@ -43,7 +43,7 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, namespace: &str) -> 
     converter.misread_keys(&nginx.written_keys(inventory));
     for key in nginx.ambiguous_keys(inventory) {
         let why = "has no value, so the default applies here; the cluster may have \"\" instead, which --cluster reads";
-        converter.remark(Differs, key, why);
+        converter.remark(Differs, &key, why);
     }
     converter.plain_keys();
     converter.clients();

@@ -14,6 +14,7 @@ use super::plan::Plan;
 use super::report::Report;
 use super::{decisions, render};
 use crate::client::cluster::text;
+use crate::output::progress;
 
 /// The metadata that people write. The API server and controllers add the rest.
 const METADATA: [&str; 4] = ["name", "namespace", "labels", "annotations"];
@@ -40,7 +41,7 @@ pub(super) fn files(inventory: &Inventory, plan: &Plan, report: &Report) -> Resu
     let mut objects = Vec::from_iter(plan.objects.iter().chain(plan.ingresses.values()));
     objects
         .sort_by_key(|object| (rank(text(&object["kind"])), text(&object["kind"]), text(&object["metadata"]["name"])));
-    for object in objects {
+    for object in progress::track("writing manifests", objects.into_iter()) {
         let namespace =
             Some(text(&object["metadata"]["namespace"])).filter(|name| !name.is_empty()).unwrap_or("default");
         crate::cli::reference::name(namespace).map_err(|why| anyhow!("invalid namespace: {why}"))?;

@@ -5,6 +5,7 @@ pub(crate) mod columns;
 pub(crate) mod failures;
 pub mod health;
 pub(crate) mod objects;
+pub(crate) mod progress;
 pub(crate) mod traffic;
 
 use std::io::{IsTerminal as _, Write as _};
@@ -16,6 +17,7 @@ use crate::cli::Format;
 
 /// Writes a line to stdout.
 pub fn print_out(text: &str) {
+    progress::clear();
     let mut out = std::io::stdout().lock();
     // The reader may have exited (`| head`).
     let _ = writeln!(out, "{text}");
@@ -29,6 +31,7 @@ pub fn print_error(text: &str) {
 
 /// Writes a line to stderr without a prefix.
 pub fn print_note(text: &str) {
+    progress::clear();
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }
 

@@ -2,9 +2,10 @@
 //!
 //! Their Ingresses exist only once the chart is rendered, so the report names each release with the command for that.
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::Path;
 
-use manifests::display_path;
+use manifests::{Packed, display_path};
 use serde_json::Value;
 
 use super::kinds;
@@ -35,19 +36,37 @@ pub(crate) struct Release {
     pub(crate) has_other_values: bool,
 }
 
-/// Returns the releases that `document` of `file` defines. `chart` is the chart that the file is in, and
-/// `documents` are searched for Flux sources.
-pub(super) fn releases(
-    file: &Path,
-    chart: Option<&Path>,
-    document: &Value,
-    documents: &[(PathBuf, Value)],
-) -> Vec<Release> {
+/// The documents that a HelmRelease may name as its source, by [`source_key`].
+pub(super) struct Sources<'a>(BTreeMap<String, &'a Packed>);
+
+impl<'a> Sources<'a> {
+    pub(super) fn of(documents: impl Iterator<Item = &'a Packed>) -> Sources<'a> {
+        let mut sources = BTreeMap::new();
+        for packed in documents {
+            let document = packed.value();
+            sources.entry(source_key(&document["kind"], &document["metadata"]["name"])).or_insert(packed);
+        }
+        Sources(sources)
+    }
+
+    /// Returns the source that `reference` names, or null.
+    fn get(&self, reference: &Value) -> Value {
+        self.0.get(&source_key(&reference["kind"], &reference["name"])).map_or(Value::Null, |packed| packed.value())
+    }
+}
+
+/// Leaves out the namespace, which a kustomization often sets.
+fn source_key(kind: &Value, name: &Value) -> String {
+    format!("{kind}/{name}")
+}
+
+/// Returns the releases that `document` of `file` defines. `chart` is the chart that the file is in.
+pub(super) fn releases(file: &Path, chart: Option<&Path>, document: &Value, sources: &Sources<'_>) -> Vec<Release> {
     let may_be_values = !super::is_manifest(document) && !is_kustomization(file);
     let file = &display_path(file);
     let group = text(&document["apiVersion"]).split('/').next().unwrap_or_default();
     match (group, text(&document["kind"])) {
-        ("helm.toolkit.fluxcd.io", "HelmRelease") => vec![flux(file, document, documents)],
+        ("helm.toolkit.fluxcd.io", "HelmRelease") => vec![flux(file, document, sources)],
         ("argoproj.io", "Application") => argo(file, document),
         _ if may_be_values => vec![Release {
             reference: file.clone(),
@@ -63,21 +82,18 @@ pub(super) fn releases(
     }
 }
 
-fn flux(file: &str, object: &Value, documents: &[(PathBuf, Value)]) -> Release {
+fn flux(file: &str, object: &Value, sources: &Sources<'_>) -> Release {
     let spec = &object["spec"];
     let name = text(&object["metadata"]["name"]);
     let template = &spec["chart"]["spec"];
     let target = text(&spec["targetNamespace"]);
-    let source = |wanted: &Value| {
-        let is_wanted = |it: &&Value| it["kind"] == wanted["kind"] && it["metadata"]["name"] == wanted["name"];
-        documents.iter().map(|(_, document)| document).find(is_wanted).map_or(&Value::Null, |it| &it["spec"])
-    };
     let (chart, source) = if spec["chartRef"].is_object() {
-        let oci = source(&spec["chartRef"]);
+        let oci = &sources.get(&spec["chartRef"])["spec"];
         let unknown = format!("oci://REPOSITORY/{}", text(&spec["chartRef"]["name"]));
         chart_arguments(public_url(&oci["url"]).unwrap_or(&unknown), None, text(&oci["ref"]["tag"]))
     } else {
-        let url = public_url(&source(&template["sourceRef"])["url"]).unwrap_or("REPOSITORY");
+        let repository = sources.get(&template["sourceRef"]);
+        let url = public_url(&repository["spec"]["url"]).unwrap_or("REPOSITORY");
         let is_path = template["sourceRef"]["kind"] == "GitRepository";
         chart_arguments(text(&template["chart"]), (!is_path).then_some(url), text(&template["version"]))
     };

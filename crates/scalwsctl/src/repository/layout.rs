@@ -54,8 +54,8 @@ impl Layout {
                 layout.directories.insert(directory.to_owned(), Tool::Helm);
             } else if is_kustomization(file) {
                 layout.directories.entry(directory.to_owned()).or_insert(Tool::Kustomize);
-                for kustomization in documents.iter().flat_map(|document| document.values.iter().flatten()) {
-                    layout.add_kustomization(directory, kustomization);
+                for kustomization in documents.iter().flat_map(RawDocument::unpacked) {
+                    layout.add_kustomization(directory, &kustomization);
                 }
             }
         }
@@ -63,8 +63,8 @@ impl Layout {
         for file in files.keys().filter(|file| is_kustomization(file)) {
             let Some(directory) = file.parent() else { continue };
             let is_read = |path: &PathBuf| files.contains_key(path.as_path()) || layout.directories.contains_key(path);
-            let mut kustomizations = files[file].iter().flat_map(|document| document.values.iter().flatten());
-            if !kustomizations.all(|it| listed_paths(directory, it, &RESOURCE_FIELDS).iter().all(is_read)) {
+            let mut kustomizations = files[file].iter().flat_map(RawDocument::unpacked);
+            if !kustomizations.all(|it| listed_paths(directory, &it, &RESOURCE_FIELDS).iter().all(is_read)) {
                 layout.incomplete.insert(file.to_path_buf());
             }
         }

@@ -21,13 +21,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use manifests::{FileBytes, ManifestError, RawDocument, display_path};
+use manifests::{FileBytes, ManifestError, Packed, RawDocument, display_path};
 use serde::Serialize;
 use serde_json::Value;
 use translate::{DecodeError, Object, ObjectKind};
 
 use crate::client::cluster::text;
-use helm::Release;
+use crate::output::progress;
+use helm::{Release, Sources};
 use layout::Layout;
 use shell::quoted;
 
@@ -68,7 +69,11 @@ pub(crate) struct Place {
 #[derive(Clone)]
 pub(crate) struct Manifest {
     pub(crate) place: Place,
-    pub(crate) value: Value,
+    /// See [`object_id`].
+    pub(crate) id: String,
+    /// See [`implemented_kind`].
+    pub(crate) kind: Option<ObjectKind>,
+    pub(crate) packed: Packed,
 }
 
 /// A source that must be rendered before it can be checked.
@@ -129,6 +134,11 @@ impl Repository {
         Ok(repository)
     }
 
+    /// Unpacks the manifests one at a time, because all of them together would take many times the size of the input.
+    pub(crate) fn objects(&self, step: &'static str) -> impl Iterator<Item = (&Manifest, Value)> {
+        progress::track(step, self.manifests.iter()).map(|manifest| (manifest, manifest.packed.value()))
+    }
+
     fn from_files(files: BTreeMap<PathBuf, FileBytes>) -> Repository {
         let mut repository = Repository { files: files.len(), ..Repository::default() };
         let mut texts = BTreeMap::new();
@@ -141,12 +151,14 @@ impl Repository {
             }
         }
 
-        let parsed = texts.iter().map(|(file, text)| (file.as_path(), manifests::raw_documents(text)));
-        let parsed = BTreeMap::from_iter(parsed);
+        let mut parsed = BTreeMap::new();
+        for (file, text) in progress::track("parsing files", texts.iter()) {
+            parsed.insert(file.as_path(), manifests::raw_documents(text));
+        }
         let layout = Layout::of(&parsed);
         repository.has_tools = layout.has_tools();
         let mut documents = Vec::new();
-        for (file, raw) in parsed {
+        for (file, raw) in progress::track("finding manifests", parsed.into_iter()) {
             documents.extend(repository.add_file(file, raw, &layout));
         }
         for file in &layout.incomplete {
@@ -158,7 +170,7 @@ impl Repository {
     }
 
     /// Sorts the documents of one file, and returns those that may describe a Helm release or a patch.
-    fn add_file(&mut self, file: &Path, raw: Vec<RawDocument<'_>>, layout: &Layout) -> Vec<(PathBuf, Value)> {
+    fn add_file(&mut self, file: &Path, raw: Vec<RawDocument<'_>>, layout: &Layout) -> Vec<(PathBuf, Packed)> {
         // A condition or loop can span documents, so the whole file is a template.
         if raw.iter().any(|document| is_template(document, layout.is_chart_template(file))) {
             let kinds = raw.iter().flat_map(|document| kinds::written_in(document.text)).collect();
@@ -169,7 +181,7 @@ impl Repository {
 
         // Next to an object that we serve, any other document is probably a part of it after a misplaced `---`.
         let is_served = |value: &Value| is_manifest(value) && implemented_kind(value).is_some();
-        let has_ours = raw.iter().flat_map(|document| document.values.iter().flatten()).any(is_served);
+        let has_ours = raw.iter().flat_map(RawDocument::unpacked).any(|value| is_served(&value));
         let must_parse = has_ours || layout::is_kustomization(file);
         let mut has_manifest = false;
         let mut documents = Vec::new();
@@ -184,19 +196,20 @@ impl Repository {
                     continue;
                 }
             };
-            for value in values {
+            for packed in values {
+                let value = packed.value();
                 if value.as_array().is_some_and(|entries| entries.iter().any(is_served)) {
                     has_manifest = true;
                     self.errors.push((place.clone(), BARE_LIST.to_owned()));
                     continue;
                 }
-                // Of our kinds, only these two can hold Helm values. Copying the others would slow down a large dump.
+                // Of our kinds, only these two can hold Helm values.
                 if !is_served(&value) || matches!(text(&value["kind"]), "ConfigMap" | "Secret") {
-                    documents.push((file.to_owned(), value.clone()));
+                    documents.push((file.to_owned(), packed.clone()));
                 }
                 if has_ours || is_manifest(&value) {
                     has_manifest = true;
-                    self.add_manifest(Manifest { place: place.clone(), value }, layout);
+                    self.add_manifest(place.clone(), value, packed, layout);
                 }
             }
         }
@@ -215,10 +228,11 @@ impl Repository {
         documents
     }
 
-    fn add_manifest(&mut self, manifest: Manifest, layout: &Layout) {
-        match unchecked_cause(&manifest, layout) {
-            Some(cause) => self.set_object_aside(manifest, cause, layout),
-            None => self.manifests.push(manifest),
+    fn add_manifest(&mut self, place: Place, value: Value, packed: Packed, layout: &Layout) {
+        if let Some(cause) = unchecked_cause(&place, &value, layout) {
+            self.set_object_aside(&place, value, cause, layout);
+        } else {
+            self.manifests.push(Manifest { place, id: object_id(&value), kind: implemented_kind(&value), packed });
         }
     }
 
@@ -226,38 +240,35 @@ impl Repository {
     /// are a mistake, and stay for the command to report.
     fn set_aside_overlays(&mut self, layout: &Layout) {
         let manifests = std::mem::take(&mut self.manifests);
-        let mut definitions: BTreeMap<String, Vec<&Manifest>> = BTreeMap::new();
-        for manifest in manifests.iter().filter(|manifest| implemented_kind(&manifest.value).is_some()) {
-            definitions.entry(object_id(&manifest.value)).or_default().push(manifest);
+        let mut definitions: BTreeMap<&str, Vec<&Manifest>> = BTreeMap::new();
+        for manifest in manifests.iter().filter(|manifest| manifest.kind.is_some()) {
+            definitions.entry(&manifest.id).or_default().push(manifest);
         }
         let kept =
             BTreeMap::from_iter(definitions.into_iter().map(|(id, all)| (id, definitions_to_check(&all, layout))));
 
         for manifest in &manifests {
-            let Some(kept) = implemented_kind(&manifest.value).and(kept.get(&object_id(&manifest.value))) else {
+            let Some(kept) = manifest.kind.and(kept.get(manifest.id.as_str())) else {
                 self.manifests.push(manifest.clone());
                 continue;
             };
             if kept.iter().any(|it| it.place.file == manifest.place.file) {
                 self.manifests.push(manifest.clone());
-            } else if kept.iter().all(|it| it.value != manifest.value) {
-                self.set_object_aside(manifest.clone(), Cause::Overlay, layout);
+            } else if kept.iter().all(|it| it.packed != manifest.packed) {
+                self.set_object_aside(&manifest.place, manifest.packed.value(), Cause::Overlay, layout);
             }
         }
     }
 
     /// Finds the Helm releases, and the other documents that make or change objects when they are rendered.
-    fn add_releases(&mut self, documents: &[(PathBuf, Value)], layout: &Layout) {
-        let outputs = self.manifests.iter().map(|manifest| &manifest.value);
-        let outputs = outputs.filter(|it| matches!(text(&it["kind"]), "Ingress" | "Deployment" | "DaemonSet"));
-        // A handwritten object next to a release often has its instance label too.
-        let labels = outputs.map(|it| &it["metadata"]["labels"]);
-        let labels = labels.filter(|labels| labels["app.kubernetes.io/managed-by"] == "Helm");
-        let rendered = Vec::from_iter(labels.map(|labels| labels["app.kubernetes.io/instance"].clone()));
+    fn add_releases(&mut self, documents: &[(PathBuf, Packed)], layout: &Layout) {
+        let rendered = self.rendered_releases();
+        let sources = Sources::of(documents.iter().map(|(_, packed)| packed));
 
-        for (file, document) in documents {
-            let mut releases = helm::releases(file, layout.chart_of(file), document, documents);
-            let is_rendered = |release: &Release| rendered.iter().any(|name| *name == release.name);
+        for (file, packed) in progress::track("finding Helm releases", documents.iter()) {
+            let document = &packed.value();
+            let mut releases = helm::releases(file, layout.chart_of(file), document, &sources);
+            let is_rendered = |release: &Release| rendered.contains(&release.name);
             let is_read = releases.iter().any(|release| release.is_ingress_nginx() || is_rendered(release));
             if !is_read && helm::has_nginx_values(document) {
                 self.set_aside(file, Vec::new(), Cause::NginxValues, Value::Null, layout);
@@ -277,7 +288,21 @@ impl Repository {
         }
     }
 
-    fn set_object_aside(&mut self, Manifest { place, value }: Manifest, cause: Cause, layout: &Layout) {
+    /// Returns the names of the Helm releases whose output is in the input.
+    fn rendered_releases(&self) -> BTreeSet<String> {
+        let is_output = |id: &str| ["Ingress/", "Deployment/", "DaemonSet/"].iter().any(|kind| id.starts_with(kind));
+        let mut names = BTreeSet::new();
+        for manifest in self.manifests.iter().filter(|manifest| is_output(&manifest.id)) {
+            let labels = &manifest.packed.value()["metadata"]["labels"];
+            // A handwritten object next to a release often has its instance label too.
+            if labels["app.kubernetes.io/managed-by"] == "Helm" {
+                names.extend(labels["app.kubernetes.io/instance"].as_str().map(str::to_owned));
+            }
+        }
+        names
+    }
+
+    fn set_object_aside(&mut self, place: &Place, value: Value, cause: Cause, layout: &Layout) {
         let kinds = Vec::from_iter(value["kind"].as_str().map(str::to_owned));
         self.set_aside(&place.file, kinds, cause, value, layout);
     }
@@ -341,7 +366,7 @@ fn is_template(document: &RawDocument<'_>, is_in_chart: bool) -> bool {
 }
 
 /// Returns why an object cannot be checked as it is written.
-fn unchecked_cause(Manifest { place, value }: &Manifest, layout: &Layout) -> Option<Cause> {
+fn unchecked_cause(place: &Place, value: &Value, layout: &Layout) -> Option<Cause> {
     if layout.is_patch(&place.file) {
         return Some(Cause::Patch);
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::jiff::Timestamp;
+use manifests::Packed;
 use serde_json::Value;
 use translate::{Change, ClusterState, DecodeError, Engine, NewerFormat, Object, ObjectKind, OwnerTable};
 
@@ -17,7 +18,7 @@ use crate::cli::TargetArguments;
 use crate::client::ClientError;
 use crate::client::cluster::{Cluster, Installation, list, text};
 use crate::output::health::StatusExt as _;
-use crate::output::print_note;
+use crate::output::{print_note, progress};
 use crate::repository::{implemented_kind, object_id};
 
 /// The objects that the controller watches.
@@ -25,7 +26,7 @@ use crate::repository::{implemented_kind, object_id};
 struct Watched {
     changes: Vec<Change>,
     /// The JSON of the routes and ListenerSets, whose parents say which controller they belong to.
-    children: Vec<Value>,
+    children: Vec<Packed>,
     /// The objects that this version fails to decode, each with the error.
     unreadable: Vec<(Value, String)>,
 }
@@ -38,6 +39,7 @@ pub(super) async fn examine(target: &TargetArguments) -> Result<Report> {
     restore(&cluster, installation, &mut engine).await?;
 
     let watched = read(&cluster, installation).await?;
+    progress::show("translating");
     engine.apply(watched.changes);
     let objects = objects::statuses(watched.children.iter(), engine.cluster(), &engine.translation());
 
@@ -85,6 +87,7 @@ async fn read(cluster: &Cluster, installation: &Installation) -> Result<Watched>
     let mut watched = Watched::default();
     let mut missing = Vec::new();
     for kind in ObjectKind::ALL.into_iter().filter(|kind| installation::watches(installation, *kind)) {
+        progress::show(&format!("listing {kind} objects"));
         let queries = installation::queries(installation, kind)?;
         let listed = watched.list(cluster, kind, &queries).await;
         let is_served = listed.with_context(|| format!("failed to list the {kind} objects"))?;
@@ -120,8 +123,8 @@ impl Watched {
         match Object::from_value(value.clone()) {
             Ok(object) => {
                 self.changes.push(Change::Put(Arc::new(object)));
-                if kind.is_route() || kind == ObjectKind::ListenerSet {
-                    self.children.push(value);
+                if objects::has_parents(kind) {
+                    self.children.push(Packed::new(&value));
                 }
             }
             // The finding names the object already.

@@ -3,30 +3,30 @@
 use manifests::display_path;
 use serde_json::{Value, json};
 use status::ObjectStatus;
-use translate::{BUILTIN_GATEWAY_CLASSES, ClusterState, ForeignClass, Object, ObjectKind, Translation};
+use translate::{BUILTIN_GATEWAY_CLASSES, ClusterState, ForeignClass, Object, ObjectKind};
 
 use super::findings::{Finding, Level};
 use crate::client::cluster::text;
-use crate::commands::foreign_policies::{FIX, Served, reference};
+use crate::commands::foreign_policies::{FIX, Served, is_target, reference, trimmed};
 use crate::output::health::StatusExt as _;
 use crate::repository::{Cause, Manifest, Repository, implemented_kind, object_id};
 
 const REASON: &str = "ForeignPolicy";
 
-/// `objects` are the results of `translation`, and the objects of other controllers.
+/// `objects` are the results of translation, and the objects of other controllers. `backends` are the references of the
+/// Services that get requests.
 pub(super) fn find(
     repository: &Repository,
     objects: &[ObjectStatus],
     cluster: &ClusterState,
-    translation: &Translation,
+    backends: Vec<String>,
 ) -> Vec<Finding> {
-    let manifests = &repository.manifests;
-    let values = || manifests.iter().map(|manifest| &manifest.value);
+    let targets = targets_and_fleets(repository);
     // A route whose Gateway is unknown may be ours, unless all Gateways of the input are another controller's.
     let has_only_other_gateways = has_only_other_gateways(repository, objects);
 
     let mut known = Vec::new();
-    let mut ours = Vec::from_iter(translation.backends.keys().map(|backend| format!("Service/{}", backend.service)));
+    let mut ours = backends;
     for object in objects {
         let is_route = object.reference.split('/').next().is_some_and(|kind| kind.ends_with("Route"));
         if object.is_not_ours() {
@@ -36,12 +36,12 @@ pub(super) fn find(
             ours.push(object.reference.clone());
         }
     }
-    let served = Served::new(&ours, values());
-    let known = Served::new(&known, values());
+    let served = Served::new(&ours, &targets);
+    let known = Served::new(&known, &targets);
 
     let unknown_level = if has_only_other_gateways { Level::Warning } else { Level::Error };
     let mut findings = Vec::new();
-    for Manifest { place, value } in manifests {
+    for (Manifest { place, .. }, ref value) in repository.objects("checking policies") {
         let path = display_path(&place.file);
         findings.extend(served.find(value).iter().map(|message| finding(Level::Error, &path, value, message)));
         findings.extend(describe_unknown(&known, value).map(|message| finding(unknown_level, &path, value, &message)));
@@ -51,12 +51,25 @@ pub(super) fn find(
     let sources = repository.unchecked.iter().map(|source| &source.value);
     let ingresses = sources.filter(|value| may_be_our_ingress(value, cluster)).map(object_id);
     let maybe_ours = Vec::from_iter(ours.iter().cloned().chain(ingresses));
-    let maybe_served = Served::new(&maybe_ours, values());
+    let maybe_served = Served::new(&maybe_ours, &targets);
     for source in &repository.unchecked {
         let messages = maybe_served.find(&source.value);
         findings.extend(messages.iter().map(|message| finding(Level::Error, &source.file, &source.value, message)));
     }
     findings
+}
+
+/// Returns what [`Served`] reads of the manifests: the possible targets of a policy, and the fleets.
+fn targets_and_fleets(repository: &Repository) -> Vec<Value> {
+    let mut kept = Vec::new();
+    for (manifest, value) in repository.objects("finding targets of policies") {
+        match manifest.kind {
+            Some(ObjectKind::ProxyFleet | ObjectKind::ProxyFleetTemplate) => kept.push(value),
+            Some(kind) if is_target(kind) => kept.push(trimmed(value)),
+            _ => {}
+        }
+    }
+    kept
 }
 
 fn finding(level: Level, path: &str, object: &Value, message: &str) -> Finding {

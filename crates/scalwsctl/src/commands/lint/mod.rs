@@ -31,7 +31,7 @@ use translate::{Change, ClusterState, INGRESS_CONTROLLER, Object, Settings, tran
 use crate::cli::{ACME_NAMESPACE, LintArguments, TargetArguments};
 use crate::exit_code::{FAILED, SUCCESS, UNKNOWN};
 use crate::output::health::StatusExt as _;
-use crate::output::{print_error, sanitize, show};
+use crate::output::{print_error, progress, sanitize, show};
 use crate::repository::{Manifest, Repository, object_id};
 use findings::{Absent, Finding, Level};
 pub(super) use objects::status_of;
@@ -106,19 +106,25 @@ fn examine_cluster(arguments: &LintArguments) -> Result<Report> {
 }
 
 fn examine(repository: &Repository, arguments: &LintArguments) -> Result<Report> {
-    let mut index = index(&repository.manifests);
+    let mut index = index(repository);
     let cluster = assumed_cluster(repository, &index, arguments)?;
+    progress::show("translating");
     let translation = translate(&cluster);
-    let objects = objects::statuses(repository.manifests.iter().map(|it| &it.value), &cluster, &translation);
+    let children = repository.manifests.iter().filter(|manifest| manifest.kind.is_some_and(objects::has_parents));
+    let objects = objects::statuses(children.map(|manifest| &manifest.packed), &cluster, &translation);
+    // The checks below need only the backends, and can reuse the memory of the rest.
+    let backends = Vec::from_iter(translation.backends.keys().map(|backend| format!("Service/{}", backend.service)));
+    drop(translation);
     let files = file_errors(repository, &mut index);
 
     let mut findings = Vec::from_iter(files.iter().flat_map(|file| findings::of_file(file, repository)));
     findings.extend(object_findings(repository, &objects));
-    findings.extend(foreign::find(repository, &objects, &cluster, &translation));
-    for Manifest { place, value } in &repository.manifests {
-        findings.extend(typos::find(&display_path(&place.file), value.clone(), &cluster));
+    findings.extend(foreign::find(repository, &objects, &cluster, backends));
+    let gateway_classes = typos::gateway_classes(&cluster);
+    for (manifest, value) in repository.objects("checking fields") {
+        findings.extend(typos::find(&display_path(&manifest.place.file), value, &cluster, &gateway_classes));
     }
-    findings.extend(omitted::find(&repository.manifests, &objects, &findings));
+    findings.extend(omitted::find(repository, &objects, &findings));
     findings.extend(not_applied::find(repository));
     findings.extend(findings::of_unchecked(repository));
     findings.extend(nothing_checked(&objects, "for those of another class, pass --ingress-class or --gateway-class"));
@@ -137,10 +143,10 @@ fn examine(repository: &Repository, arguments: &LintArguments) -> Result<Report>
 }
 
 /// Decodes the manifests as the controller would.
-fn index(manifests: &[Manifest]) -> Index {
+fn index(repository: &Repository) -> Index {
     let mut files: BTreeMap<&PathBuf, Vec<Document>> = BTreeMap::new();
-    for Manifest { place, value } in manifests {
-        let outcome = manifests::decode(value.clone());
+    for (Manifest { place, .. }, value) in repository.objects("decoding") {
+        let outcome = manifests::decode(value);
         files.entry(&place.file).or_default().push(Document { number: place.document, line: place.line, outcome });
     }
     let mut index = Index::default();
@@ -181,13 +187,13 @@ fn assumed_cluster(repository: &Repository, index: &Index, arguments: &LintArgum
         [(&arguments.ingress_class, ingress_class), (&arguments.gateway_class, gateway_class)]
     {
         for name in names {
-            let mut values = repository.manifests.iter().map(|manifest| &manifest.value);
-            let written = values.find(|value| value["kind"] == kind && value["metadata"]["name"] == *name);
-            if written.is_some_and(|class| class["spec"][field] == controller) {
+            let classes = repository.manifests.iter().filter(|it| it.id.split('/').next() == Some(kind));
+            let written = classes.map(|it| it.packed.value()).find(|class| class["metadata"]["name"] == *name);
+            if written.as_ref().is_some_and(|class| class["spec"][field] == controller) {
                 continue;
             }
             // An annotation makes a class the default. The parameters are for the other controller.
-            let annotations = written.and_then(|class| class["metadata"].get("annotations")).cloned();
+            let annotations = written.and_then(|class| class["metadata"].get("annotations").cloned());
             let metadata = json!({ "name": name, "annotations": annotations.unwrap_or_else(|| json!({})) });
             let class =
                 json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": { field: controller } });
@@ -223,7 +229,7 @@ fn object_findings(repository: &Repository, objects: &[ObjectStatus]) -> Vec<Fin
     let absent = Absent::new(objects, unchecked, false);
     // In reverse, so that the first definition of an object wins, as it does in the index.
     let manifests = repository.manifests.iter().rev();
-    let paths: BTreeMap<_, _> = manifests.map(|it| (object_id(&it.value), display_path(&it.place.file))).collect();
+    let paths: BTreeMap<_, _> = manifests.map(|it| (&it.id, display_path(&it.place.file))).collect();
 
     let path = |object: &ObjectStatus| paths.get(&object.reference).map_or("", String::as_str);
     objects.iter().flat_map(|object| findings::of_object(object, path(object), &absent)).collect()

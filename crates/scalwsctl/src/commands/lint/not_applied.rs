@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::findings::{Finding, Level};
 use crate::client::cluster::{list, text};
-use crate::repository::{Manifest, Repository, group_of, implemented_kind, object_id};
+use crate::repository::{Manifest, Repository, group_of};
 
 /// The API server's limit for the keys and values of all annotations of one object.
 const ANNOTATION_BYTES_MAX: usize = 256 << 10;
@@ -21,14 +21,15 @@ pub(super) fn find(repository: &Repository) -> Vec<Finding> {
         findings.push(Finding::new(Level::Warning, "SkippedFile", &display_path(file), "", message.to_owned()));
     }
 
-    for Manifest { place, value } in repository.manifests.iter().filter(|it| implemented_kind(&it.value).is_some()) {
-        let mut messages = Vec::from_iter(oversized_annotations(value));
+    for (Manifest { place, id, .. }, value) in repository.objects("checking limits").filter(|(it, _)| it.kind.is_some())
+    {
+        let mut messages = Vec::from_iter(oversized_annotations(&value));
         if group_of(text(&value["apiVersion"])) == gateway_types::GROUP {
             add_invalid_hostnames("spec", &value["spec"], &mut messages);
         }
         for message in messages {
             let path = display_path(&place.file);
-            findings.push(Finding::new(Level::Warning, "ClusterRejects", &path, &object_id(value), message));
+            findings.push(Finding::new(Level::Warning, "ClusterRejects", &path, id, message));
         }
     }
     findings

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use config::ObjectRef;
+use manifests::Packed;
 use serde_json::Value;
 use status::{AcmeState, AcmeStatus, ConditionStatus, Event, EventType, ListenerStatus, ObjectStatus};
 use translate::{
@@ -14,13 +15,19 @@ use crate::client::cluster::{list, text};
 use crate::output::health::{Health, StatusExt as _};
 use crate::repository::{implemented_kind, namespace_of, object_id};
 
-/// Returns every object with a status, and every Ingress, Gateway and route of another controller. `values`
-/// must have the JSON of the routes and ListenerSets.
+/// Returns whether the objects of a kind belong to the controller of their parents.
+pub(super) fn has_parents(kind: ObjectKind) -> bool {
+    kind.is_route() || kind == ObjectKind::ListenerSet
+}
+
+/// Returns every object with a status, and every Ingress, Gateway and route of another controller. `children`
+/// are the objects of the kinds that [`has_parents`] accepts.
 pub(super) fn statuses<'a>(
-    values: impl Iterator<Item = &'a Value> + Clone,
+    children: impl Iterator<Item = &'a Packed> + Clone,
     cluster: &ClusterState,
     translation: &Translation,
 ) -> Vec<ObjectStatus> {
+    let values = children.map(Packed::value);
     let mut theirs = BTreeSet::new();
     for object in cluster.iter().filter(|object| !translation.drafts.contains_key(&object.id())) {
         if object.kind() == ObjectKind::Ingress || object.kind().is_parent() || object.kind().is_route() {
@@ -30,18 +37,19 @@ pub(super) fn statuses<'a>(
     // Translation ignores a ListenerSet without its Gateway, which may well be ours.
     let mut statuses = Vec::new();
     for set in values.clone().filter(|it| implemented_kind(it) == Some(ObjectKind::ListenerSet)) {
-        let gateway = parent_name(set, &set["spec"]["parentRef"]);
-        if !theirs.contains(&format!("Gateway/{gateway}")) && theirs.remove(&object_id(set)) {
+        let gateway = parent_name(&set, &set["spec"]["parentRef"]);
+        if !theirs.contains(&format!("Gateway/{gateway}")) && theirs.remove(&object_id(&set)) {
             let message = format!("spec.parentRef: Gateway {gateway} does not exist");
             let event = Event::warning(Reason::Rejected.as_str(), message);
             let events = vec![Event { missing_object: Some(format!("Gateway/{gateway}")), ..event }];
-            statuses.push(ObjectStatus { reference: object_id(set), events, ..ObjectStatus::default() });
+            statuses.push(ObjectStatus { reference: object_id(&set), events, ..ObjectStatus::default() });
         }
     }
 
     // Translation rejects a route whose Gateway has an unknown class, but the input rarely has every class.
     let routes = values.filter(|it| implemented_kind(it).is_some_and(ObjectKind::is_route));
-    let their_routes = Vec::from_iter(routes.filter(|route| has_only_parents_in(route, &theirs)).map(object_id));
+    let their_routes = routes.filter(|route| has_only_parents_in(route, &theirs));
+    let their_routes = Vec::from_iter(their_routes.map(|route| object_id(&route)));
     theirs.extend(their_routes);
 
     for object in cluster.iter() {

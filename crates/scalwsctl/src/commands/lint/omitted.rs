@@ -12,25 +12,24 @@ use super::objects::parent_id;
 use super::typos::UNKNOWN_CLASS;
 use crate::client::cluster::{list, text};
 use crate::output::health::StatusExt as _;
-use crate::repository::{Manifest, POLICY_GUIDE, implemented_kind, kinds, object_id};
+use crate::repository::{Manifest, POLICY_GUIDE, Repository, implemented_kind, kinds, object_id};
 
 /// The status of each object by its reference.
 type Statuses<'a> = BTreeMap<&'a str, &'a ObjectStatus>;
 
 /// `earlier` are the findings so far. An Ingress with an unknown class among them is not reported again.
-pub(super) fn find(manifests: &[Manifest], objects: &[ObjectStatus], earlier: &[Finding]) -> Vec<Finding> {
+pub(super) fn find(repository: &Repository, objects: &[ObjectStatus], earlier: &[Finding]) -> Vec<Finding> {
     let statuses = Statuses::from_iter(objects.iter().map(|object| (object.reference.as_str(), object)));
     let unknown_classes = earlier.iter().filter(|finding| finding.reason == UNKNOWN_CLASS);
     let reported = BTreeSet::from_iter(unknown_classes.map(|finding| &finding.object));
 
     let mut findings = Vec::new();
-    for Manifest { place, value } in manifests {
-        let id = object_id(value);
-        if reported.contains(&id) {
+    for (Manifest { place, id, .. }, value) in repository.objects("checking classes") {
+        if reported.contains(id) {
             continue;
         }
-        if let Some((reason, message)) = describe(value, &statuses) {
-            findings.push(Finding::new(Level::NotChecked, reason, &display_path(&place.file), &id, message));
+        if let Some((reason, message)) = describe(&value, &statuses) {
+            findings.push(Finding::new(Level::NotChecked, reason, &display_path(&place.file), id, message));
         }
     }
     findings

@@ -368,6 +368,22 @@ fn variables_of_the_proxy_and_of_unrelated_objects_do_not_prevent_a_check() {
 }
 
 #[test]
+fn a_gateway_may_use_a_certificate_that_will_be_issued_in_another_namespace() {
+    let objects = "
+kind: List
+items:
+- {apiVersion: cert-manager.io/v1, kind: Certificate, metadata: {name: c, namespace: b}, spec: {secretName: s}}
+- {apiVersion: gateway.networking.k8s.io/v1beta1, kind: ReferenceGrant, metadata: {name: g, namespace: b},
+   spec: {from: [{group: gateway.networking.k8s.io, kind: Gateway, namespace: a}], to: [{group: '', kind: Secret}]}}
+- {apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: g, namespace: a},
+   spec: {gatewayClassName: scalws, listeners: [{name: a, port: 443, protocol: HTTPS, hostname: a.test,
+     tls: {certificateRefs: [{namespace: b, name: s}]}}]}}
+";
+    let report = examine_texts(&[objects]);
+    assert_eq!(report.causes(), [], "{}", text(&report));
+}
+
+#[test]
 fn a_secret_that_will_be_created_is_not_missing() {
     let tls = INGRESS.replace("spec:\n", "spec:\n  tls: [{hosts: [a.example.com], secretName: s}]\n");
     let policy = |spec: &str| {

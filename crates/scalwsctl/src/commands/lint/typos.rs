@@ -20,8 +20,14 @@ use crate::repository::kinds;
 
 pub(super) const UNKNOWN_CLASS: &str = "UnknownClass";
 
+/// Returns the names of the defined and built-in GatewayClasses.
+pub(super) fn gateway_classes(cluster: &ClusterState) -> Vec<&str> {
+    let defined = cluster.gateway_objects().filter(|class| class.kind() == ObjectKind::GatewayClass);
+    defined.map(|class| class.metadata().name()).chain(BUILTIN_GATEWAY_CLASSES).collect()
+}
+
 /// Checks one object of the file `path`. Invalid objects are skipped, because they are already errors.
-pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Finding> {
+pub(super) fn find(path: &str, value: Value, cluster: &ClusterState, gateway_classes: &[&str]) -> Vec<Finding> {
     let typo = |object: &dyn std::fmt::Display, reason, message| {
         Finding::new(Level::Warning, reason, path, &object.to_string(), message)
     };
@@ -30,7 +36,8 @@ pub(super) fn find(path: &str, value: Value, cluster: &ClusterState) -> Vec<Find
             let id = object.id();
             let fields = unknown_fields(&object, value).into_iter();
             let fields = fields.map(|field| typo(&id, "UnknownField", format!("{field}: unknown field")));
-            let class = unknown_class(&object, cluster).map(|message| typo(&id, UNKNOWN_CLASS, message));
+            let class =
+                unknown_class(&object, cluster, gateway_classes).map(|message| typo(&id, UNKNOWN_CLASS, message));
             let prefixes = mistyped_prefixes(&object).map(|message| typo(&id, "UnknownPrefix", message));
             fields.chain(class).chain(prefixes).collect()
         }
@@ -57,7 +64,7 @@ fn mistyped_prefixes(object: &Object) -> impl Iterator<Item = String> {
 }
 
 /// Describes a class that the input does not define. The object is not checked any further in that case.
-fn unknown_class(object: &Object, cluster: &ClusterState) -> Option<String> {
+fn unknown_class(object: &Object, cluster: &ClusterState, gateway_classes: &[&str]) -> Option<String> {
     let advice = |name: &str, known: Vec<&str>| match spelling::closest(name, known) {
         Some(meant) => format!("did you mean {meant}?"),
         None => "add the class to the input, or pass it to --ingress-class or --gateway-class".to_owned(),
@@ -73,8 +80,7 @@ fn unknown_class(object: &Object, cluster: &ClusterState) -> Option<String> {
         }
         Object::Gateway(object) => {
             let GatewayObjectSpec::Gateway(gateway) = &object.spec else { return None };
-            let defined = cluster.gateway_objects().filter(|class| class.kind() == ObjectKind::GatewayClass);
-            let known: Vec<_> = defined.map(|class| class.metadata().name()).chain(BUILTIN_GATEWAY_CLASSES).collect();
+            let known = gateway_classes.to_vec();
             let name = gateway.gateway_class_name.as_str();
             (!known.contains(&name))
                 .then(|| format!("GatewayClass \"{}\" does not exist; {}", sanitize(name, 253), advice(name, known)))
@@ -148,7 +154,7 @@ mod tests {
         let value = manifests::values(text.as_bytes()).remove(0).unwrap();
         assert!(!matches!(Object::from_value(value.clone()), Err(DecodeError::Invalid { .. })), "{text}");
         let cluster = ClusterState::new(translate::Settings::local(80, 443));
-        find("a.yaml", value, &cluster).into_iter().map(|typo| typo.message).collect()
+        find("a.yaml", value, &cluster, &gateway_classes(&cluster)).into_iter().map(|typo| typo.message).collect()
     }
 
     #[test]

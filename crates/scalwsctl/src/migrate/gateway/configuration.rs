@@ -83,20 +83,20 @@ impl Configuration {
     }
 
     /// Returns the hosts other than the listeners of Gateways.
-    pub(super) fn hosts(&self) -> BTreeMap<&Domain, Host<'_>> {
-        let mut hosts: BTreeMap<&Domain, Host<'_>> = BTreeMap::new();
+    pub(super) fn hosts(&self) -> BTreeMap<Domain, Host<'_>> {
+        let mut hosts: BTreeMap<Domain, Host<'_>> = BTreeMap::new();
         let mut routes = Vec::new();
         for loaded in self.resources.all() {
             match (&loaded.name, &loaded.state, &loaded.claims) {
                 (TypedName::Host(name), State::Live(Body::Host(body)), _) if body.options != GATEWAY_LISTENER => {
-                    let host = hosts.entry(&name.domain).or_default();
+                    let host = hosts.entry(name.domain.clone()).or_default();
                     host.owner = body.owner.as_str();
                     host.tls = body.tls.as_ref().or(host.tls);
                 }
                 (TypedName::Fragment(name), _, Some(claims)) => {
                     let Some(ingress) = ingress_of(&name.source) else { continue };
                     hosts
-                        .entry(&claims.host)
+                        .entry(claims.host.clone())
                         .or_default()
                         .ingresses
                         .extend(loaded.origin.iter().filter_map(ingress_of));
@@ -114,7 +114,7 @@ impl Configuration {
         }
         routes.sort_by_key(|(key, ..)| *key);
         for (_, domain, route) in routes {
-            let host = hosts.entry(domain).or_default();
+            let host = hosts.entry(domain.clone()).or_default();
             host.is_protected |= route.action.is_none_or(|route| {
                 route.tls_only || matches!(route.action, Action::Respond(_)) || self.restricts(&route.policies)
             });

@@ -20,6 +20,7 @@ use super::input::Input;
 use super::output::{Output, Specs};
 use crate::migrate::placeholders::{Need, placeholder};
 use crate::migrate::report::Remark;
+use crate::output::progress;
 
 /// Ingresses that are connected by their hosts.
 pub(super) struct Group<'a> {
@@ -36,7 +37,7 @@ type Differences = BTreeMap<(NamespacedName, String), Remark>;
 /// Converts all Ingresses of `state`, which `input` is the translation of.
 pub(super) fn convert<'a>(input: &'a Input<'a>, state: &ClusterState, mut specs: Specs) -> Result<Vec<Group<'a>>> {
     let mut groups = connect(input);
-    for group in &mut groups {
+    for group in progress::track("converting hosts", groups.iter_mut()) {
         group.output = convert_group(input, group, &mut specs);
     }
     // An Ingress that is kept can conflict with the routes of another group, so this repeats until nothing changes.
@@ -44,19 +45,28 @@ pub(super) fn convert<'a>(input: &'a Input<'a>, state: &ClusterState, mut specs:
     Ok(groups)
 }
 
+/// Returns the groups in the order of their last hosts, and then the Ingresses without a host.
 fn connect<'a>(input: &'a Input<'a>) -> Vec<Group<'a>> {
     let new = |ingresses, hosts| Group { ingresses, hosts, output: Err(String::new()), differences: BTreeMap::new() };
-    let mut groups: Vec<Group<'a>> = Vec::new();
-    for (domain, host) in input.hosts.iter().filter(|(_, host)| !host.ingresses.is_empty()) {
-        let mut group = new(host.ingresses.clone(), BTreeMap::from([(*domain, host)]));
-        for other in groups.extract_if(.., |other| !other.ingresses.is_disjoint(&host.ingresses)) {
-            group.ingresses.extend(other.ingresses);
-            group.hosts.extend(other.hosts);
+    let mut ungrouped = BTreeMap::from_iter(input.hosts.iter().filter(|(_, host)| !host.ingresses.is_empty()));
+    let mut groups = Vec::new();
+    while let Some(last) = ungrouped.pop_last() {
+        let mut group = new(BTreeSet::new(), BTreeMap::new());
+        let mut waiting = vec![last];
+        while let Some((domain, host)) = waiting.pop() {
+            group.hosts.insert(domain, host);
+            for ingress in &host.ingresses {
+                let is_new = group.ingresses.insert(ingress.clone());
+                if is_new && let Some(domains) = input.domains_of.get(ingress) {
+                    waiting.extend(domains.iter().filter_map(|domain| ungrouped.remove_entry(domain)));
+                }
+            }
         }
         groups.push(group);
     }
-    let served = BTreeSet::from_iter(input.hosts.values().flat_map(|host| &host.ingresses));
-    let unserved = input.ingresses.keys().filter(|key| !served.contains(**key));
+    groups.reverse();
+
+    let unserved = input.ingresses.keys().filter(|key| !input.domains_of.contains_key(*key));
     groups.extend(unserved.map(|key| new(BTreeSet::from([(*key).clone()]), BTreeMap::new())));
     groups
 }
@@ -66,6 +76,7 @@ fn convert_group(input: &Input<'_>, group: &Group<'_>, specs: &mut Specs) -> Res
         return Err("none of its paths is served".to_owned());
     }
     let mut output = Output::default();
+    let served = BTreeSet::from_iter(group.hosts.keys().map(|domain| domain.as_str()));
     for (key, ingress) in group.ingresses.iter().filter_map(|key| Some((key, input.ingresses.get(key)?))) {
         let draft = input.translation.drafts.get(&ObjectId::new(ObjectKind::Ingress, key.clone()));
         if draft.is_none_or(|draft| draft.served == Served::Refused) {
@@ -79,7 +90,7 @@ fn convert_group(input: &Input<'_>, group: &Group<'_>, specs: &mut Specs) -> Res
             }
         }
         let names = ingress.object.spec.tls.iter().flat_map(|tls| &tls.hosts);
-        for name in names.filter(|name| group.hosts.keys().all(|domain| domain.as_str() != name.as_str())) {
+        for name in names.filter(|name| !served.contains(name.as_str())) {
             output.differs(key, host::TLS, format!("{name} is only in spec.tls, so it gets no listener"));
         }
     }
@@ -91,10 +102,11 @@ fn convert_group(input: &Input<'_>, group: &Group<'_>, specs: &mut Specs) -> Res
 
 /// Translates the output and compares it with the Ingresses. Returns whether that keeps any further group.
 fn verify(input: &Input<'_>, state: &ClusterState, groups: &mut [Group<'_>]) -> Result<bool> {
+    progress::show("translating the routes");
     let translation = translate(&replaced(state, groups)?);
     let after = Configuration::of(&translation)?;
     let mut has_changed = false;
-    for group in groups.iter_mut() {
+    for group in progress::track("comparing requests", groups.iter_mut()) {
         let Ok(output) = &group.output else { continue };
         match check_status(&translation, output).and_then(|()| compare(input, &after, &group.hosts, output)) {
             Ok(differences) => group.differences = differences,
@@ -104,17 +116,31 @@ fn verify(input: &Input<'_>, state: &ClusterState, groups: &mut [Group<'_>]) -> 
     if has_changed {
         return Ok(true);
     }
-    let Some((domain, owner)) = changed_host(input, &after, groups) else { return Ok(false) };
+    let changed = changed_hosts(input, &after, groups);
+    Ok(keep_causes(&changed, groups))
+}
+
+/// Keeps the groups whose conversion may have changed the given hosts. Returns whether there are any.
+fn keep_causes(changed: &[(Domain, &str)], groups: &mut [Group<'_>]) -> bool {
+    let Some((first, _)) = changed.first() else { return false };
+    let converted = groups.iter().filter(|group| group.output.is_ok()).flat_map(|group| &group.ingresses);
+    let namespaces = BTreeSet::from_iter(converted.map(|key| &*key.namespace));
+
     // The cause is usually in the same namespace, such as the Ingress that named the certificate.
-    let is_near =
-        |group: &Group<'_>| group.output.is_ok() && group.ingresses.iter().any(|key| *key.namespace == *owner);
-    let any_near = groups.iter().any(is_near);
-    for group in groups.iter_mut().filter(|group| group.output.is_ok() && (!any_near || is_near(group))) {
-        let why = format!("the conversion would change how {domain} is served, which remains on an Ingress");
-        group.output = Err(why);
+    let mut by_namespace = BTreeMap::new();
+    for (domain, owner) in changed.iter().take_while(|(_, owner)| namespaces.contains(owner)) {
+        by_namespace.entry(*owner).or_insert(domain);
+    }
+    let for_all = by_namespace.is_empty().then_some(first);
+
+    let mut has_changed = false;
+    for group in groups.iter_mut().filter(|group| group.output.is_ok()) {
+        let near = group.ingresses.iter().find_map(|key| by_namespace.get(&*key.namespace).copied());
+        let Some(domain) = near.or(for_all) else { continue };
+        group.output = Err(format!("the conversion would change how {domain} is served, which remains on an Ingress"));
         has_changed = true;
     }
-    Ok(has_changed)
+    has_changed
 }
 
 /// Returns `state` with the outputs in place of their Ingresses.
@@ -191,19 +217,28 @@ fn compare(
     Ok(differences)
 }
 
-/// Returns a host that is not converted and yet served differently, with its owner.
-fn changed_host<'a>(input: &Input<'a>, after: &Configuration, groups: &[Group<'a>]) -> Option<(Domain, &'a str)> {
+/// Returns the first hosts that are not converted and yet served differently, each with its owner.
+fn changed_hosts<'a>(input: &Input<'a>, after: &Configuration, groups: &[Group<'a>]) -> Vec<(Domain, &'a str)> {
     let hosts_after = after.hosts();
+    let has_other_tls = |domain: &Domain, host: &Host<'_>| {
+        !host.routes.is_empty() && hosts_after.get(domain).map(|host| host.tls) != Some(host.tls)
+    };
     let is_changed = |domain: &Domain, host: &Host<'_>| {
         let is_served_alike = |request| handle(input.configuration, &request) == handle(after, &request);
-        (!host.routes.is_empty() && hosts_after.get(domain).map(|host| host.tls) != Some(host.tls))
+        has_other_tls(domain, host)
             || !requests(&name_of(domain, "any-name"), host.routes.iter()).into_iter().all(is_served_alike)
     };
-    let mut kept = groups.iter().filter(|group| group.output.is_err()).flat_map(|group| &group.hosts);
-    let changed =
-        kept.find(|(domain, host)| is_changed(domain, host)).map(|(domain, host)| ((*domain).clone(), host.owner));
+    let kept = groups.iter().filter(|group| group.output.is_err()).flat_map(|group| &group.hosts);
+    let changed = Vec::from_iter(kept.filter(|(domain, host)| is_changed(domain, host)));
+    if !changed.is_empty() {
+        // A host gets its certificate from its own namespace, so one round can handle that for many namespaces. Any
+        // other change may have the same cause as the first.
+        let count = changed.iter().take_while(|(domain, host)| has_other_tls(domain, host)).count().max(1);
+        return changed.into_iter().take(count).map(|(domain, host)| ((*domain).clone(), host.owner)).collect();
+    }
+
     // A kept Ingress must not start to serve a name either, as its default backend could.
     let has_routes = |domain: &Domain| input.hosts.get(domain).is_some_and(|host| !host.routes.is_empty());
-    let mut gained = hosts_after.iter().filter(|(domain, host)| !host.routes.is_empty() && !has_routes(domain));
-    changed.or_else(|| gained.next().map(|(domain, _)| ((*domain).clone(), "")))
+    let gained = hosts_after.iter().filter(|(domain, host)| !host.routes.is_empty() && !has_routes(domain));
+    gained.take(1).map(|(domain, _)| (domain.clone(), "")).collect()
 }

@@ -9,7 +9,7 @@ use translate::{NamespacedName, ObjectId, ObjectKind};
 
 use super::compare::ACCESS;
 use super::configuration::{Host, Route};
-use super::input::Input;
+use super::input::{Input, wider_hosts};
 use super::output::{GATEWAY_CLASS, Output, Specs, without_empty};
 use super::paths::{self, ConvertedPath};
 use super::rule::{self, RuleBuilder};
@@ -25,11 +25,6 @@ const MATCHES_MAX: usize = 8;
 /// The kind of the routes on one listener, and the rules of each Ingress, in one list per route.
 type ListenerRules = (ObjectKind, BTreeMap<NamespacedName, Vec<Vec<Value>>>);
 
-/// Returns whether a listener for `wildcard` would match names of `other`. Its `*` matches any number of labels.
-pub(super) fn covers(wildcard: &Domain, other: &Domain) -> bool {
-    wildcard != other && wildcard.as_str().strip_prefix('*').is_some_and(|suffix| other.as_str().ends_with(suffix))
-}
-
 /// Adds the objects for a host with routes to `output`, or returns why it cannot be converted.
 pub(super) fn convert<'a>(
     input: &'a Input<'a>,
@@ -42,8 +37,7 @@ pub(super) fn convert<'a>(
     if host.ingresses.iter().any(|ingress| *ingress.namespace != *host.owner) {
         return Err(format!("several namespaces share {domain}, and on a listener each could take the others' paths"));
     }
-    let is_foreign = |other: &Domain, theirs: &Host<'_>| covers(domain, other) && theirs.owner != host.owner;
-    if let Some((other, _)) = input.hosts.iter().find(|(other, theirs)| !domain.is_any() && is_foreign(other, theirs)) {
+    if let Some(other) = input.foreign_below.get(domain) {
         return Err(format!("a listener for {domain} could take {other} from another namespace"));
     }
     if domain.is_wildcard() && !domain.is_any() && input.hosts.get(&Domain::any()).is_some_and(|rest| rest.is_protected)
@@ -199,7 +193,7 @@ impl HostBuilder<'_> {
             self.rules.output.differs(self.first, TLS, message);
         }
         if references.is_empty() && !uses_acme {
-            if !input.hosts.keys().any(|wider| covers(wider, domain)) {
+            if wider_hosts(input.hosts, domain).is_empty() {
                 return Ok(None);
             }
             // Without a listener, HTTPS requests would reach the wider host and bypass the access control of this one.
@@ -281,7 +275,7 @@ impl HostBuilder<'_> {
         listeners: &[&str],
         routes: Vec<Vec<Value>>,
     ) {
-        let has_one_host = self.input.hosts.values().filter(|host| host.ingresses.contains(ingress)).count() == 1;
+        let has_one_host = self.input.domains_of.get(ingress).is_some_and(|domains| domains.len() == 1);
         let host = if has_one_host { String::new() } else { format!("-{}", self.label()) };
         let wanted = self.id(kind, &format!("{}{host}{suffix}", ingress.name));
         let parents = Vec::from_iter(listeners.iter().map(|name| json!({ "name": gateway, "sectionName": name })));

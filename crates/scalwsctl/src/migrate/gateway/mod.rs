@@ -19,7 +19,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use anyhow::Result;
 use translate::objects::ProxySettings;
@@ -31,6 +31,7 @@ use super::nginx::Nginx;
 use super::plan::Plan;
 use super::report::{Compatibility, Remark};
 use crate::client::cluster::text;
+use crate::output::progress;
 use configuration::Configuration;
 use input::Input;
 pub(super) use streams::streams;
@@ -47,6 +48,7 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acm
     let settings: ProxySettings = serde_json::from_value(plan.values["fleet"]["settings"].clone())?;
     let selected = nginx.converted_ingresses(inventory, plan).selected;
     let (state, _) = dry_run::cluster_state(inventory, plan, &selected, &settings, acme)?;
+    progress::show("translating the Ingresses");
     let translation = translate(&state);
     let configuration = Configuration::of(&translation)?;
     let tcp_routes = plan.objects.iter().filter(|object| object["kind"] == "TCPRoute");
@@ -54,22 +56,25 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acm
         let backend = &route["spec"]["rules"][0]["backendRefs"][0];
         NamespacedName::new(text(&route["metadata"]["namespace"]), text(&backend["name"]))
     });
+    let hosts = configuration.hosts();
     let input = Input {
         inventory,
         settings: &settings,
         ingresses: selected.iter().map(|ingress| (ingress.key(), ingress)).collect(),
         translation: &translation,
         configuration: &configuration,
-        hosts: &configuration.hosts(),
+        hosts: &hosts,
+        domains_of: input::domains_of(&hosts),
+        foreign_below: input::foreign_below(&hosts),
         tcp_services: tcp_services.collect(),
     };
     let existing = inventory
         .all(ObjectKind::RoutePolicy)
         .chain(inventory.all(ObjectKind::ReferenceGrant))
         .map(|(_, object)| object);
-    let specs = existing.chain(&plan.objects).filter_map(|object| {
-        let id = Object::from_value(object.clone()).ok()?.id();
-        Some((id, object["spec"].clone()))
+    let specs = existing.chain(plan.objects.iter().cloned()).filter_map(|object| {
+        let spec = object["spec"].clone();
+        Some((Object::from_value(object).ok()?.id(), spec))
     });
 
     let mut objects: BTreeMap<ObjectId, _> = BTreeMap::new();
@@ -82,22 +87,28 @@ pub(super) fn convert(inventory: &Inventory, nginx: &Nginx, plan: &mut Plan, acm
                 continue;
             }
         };
+        let mut needed: BTreeMap<_, Vec<ObjectId>> = BTreeMap::new();
+        for (id, (object, ingresses)) in output.objects {
+            for key in ingresses {
+                needed.entry(key).or_default().push(id.clone());
+            }
+            objects.insert(id, object);
+        }
         for (key, ingress) in group.ingresses.iter().filter_map(|key| Some((key, input.ingresses.get(key)?))) {
-            let needed = output.objects.iter().filter(|(_, (_, ingresses))| ingresses.contains(key));
             plan.ingresses.remove(key);
-            plan.replaced.insert(key.clone(), needed.map(|(id, _)| id.clone()).collect());
+            plan.replaced.insert(key.clone(), needed.remove(key).unwrap_or_default());
             for remark in annotations::not_carried_over(ingress, nginx.prefix()) {
                 plan.remark(key, remark);
             }
         }
         let differences = group.differences.into_iter().map(|((key, _), remark)| (key, remark));
         output.remarks.into_iter().chain(differences).for_each(|(key, remark)| plan.remark(&key, remark));
-        objects.extend(output.objects.into_iter().map(|(id, (object, _))| (id, object)));
     }
     if !objects.is_empty() {
         plan.settings.push(Remark::new(Compatibility::Differs, GATEWAY, ALL_ROUTES));
     }
-    objects.retain(|_, object| !plan.objects.contains(object));
+    let planned: HashSet<_> = plan.objects.iter().collect();
+    objects.retain(|_, object| !planned.contains(&*object));
     plan.objects.extend(objects.into_values());
     Ok(())
 }

@@ -3,6 +3,9 @@
 //! In regex mode an Ingress path is a case-insensitive regex that is anchored only at the start. On a route, a regex
 //! must match the whole path, outranks every prefix, and is ranked by its length.
 
+use std::collections::{BTreeMap, HashSet};
+use std::ops::Bound;
+
 use config::{Action, LiteralPrefix, PathMatch, PathRewrite, Piece};
 use serde_json::{Value, json};
 
@@ -66,7 +69,7 @@ impl ConvertedPath<'_> {
 /// Converts `routes`, which are in order of precedence, and drops those that no request reaches. `is_protected` says
 /// whether any of them has access control.
 pub(super) fn convert<'a>(routes: &'a [Route<'a>], is_protected: bool) -> Result<Vec<ConvertedPath<'a>>, String> {
-    let mut all = Vec::new();
+    let mut all = PathList::default();
     for (index, route) in routes.iter().enumerate() {
         if routes.get(index + 1).is_some_and(|next| is_included(route, next)) {
             continue;
@@ -80,7 +83,7 @@ pub(super) fn convert<'a>(routes: &'a [Route<'a>], is_protected: bool) -> Result
         };
         let regex = if let PathMatch::Regex(text) = route.path { text.as_str() } else { "" };
         let split = split_remainder(regex);
-        let mut add = |path, rewrite, role| push(&mut all, ConvertedPath { route, path, rewrite, role });
+        let mut add = |path, rewrite, role| all.push(ConvertedPath { route, path, rewrite, role });
         let Some(template) = template.filter(|template| template.literal().is_none()) else {
             let full = template.and_then(|template| template.literal());
             let rewrite = full.map(|path| json!({ "type": "ReplaceFullPath", "replaceFullPath": path }));
@@ -115,8 +118,8 @@ pub(super) fn convert<'a>(routes: &'a [Route<'a>], is_protected: bool) -> Result
             add(PathMatch::Exact(prefix), None, Role::NotFound);
         }
     }
-    rank_regexes(&mut all);
-    Ok(all)
+    rank_regexes(&mut all.paths);
+    Ok(all.paths)
 }
 
 /// Returns whether `next` handles the requests of `route` identically, as in the two matches of an exact path.
@@ -135,30 +138,43 @@ fn split_remainder(regex: &str) -> Option<(String, Remainder)> {
         .then_some((prefix, remainder))
 }
 
-/// Appends a path unless an earlier one takes all its requests. A regex is made to exclude the earlier prefixes.
-fn push<'a>(all: &mut Vec<ConvertedPath<'a>>, mut new: ConvertedPath<'a>) {
-    let prefixes = all.iter().filter_map(|earlier| match &earlier.path {
-        PathMatch::Prefix(prefix) => Some(prefix.as_str()),
-        _ => None,
-    });
-    let is_below = |prefix: &str| match &new.path {
-        PathMatch::Prefix(path) => {
-            path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+/// The converted paths of a host so far.
+#[derive(Default)]
+struct PathList<'a> {
+    paths: Vec<ConvertedPath<'a>>,
+    matches: HashSet<PathMatch>,
+    /// The prefixes by their lowercase text, each with its index in `paths`.
+    prefixes: BTreeMap<String, Vec<(usize, String)>>,
+}
+
+impl<'a> PathList<'a> {
+    /// Appends a path unless an earlier one takes all its requests. A regex is made to exclude the earlier prefixes.
+    fn push(&mut self, mut new: ConvertedPath<'a>) {
+        let has_prefix = |prefix: &str| self.matches.contains(&PathMatch::Prefix(prefix.to_owned()));
+        let is_below = match &new.path {
+            PathMatch::Prefix(path) => path.match_indices('/').any(|(slash, _)| has_prefix(&path[..slash])),
+            PathMatch::Exact(_) | PathMatch::Regex(_) => false,
+        };
+        if is_below || has_prefix("/") {
+            return;
         }
-        _ => false,
-    };
-    if prefixes.clone().any(|prefix| prefix == "/" || is_below(prefix)) {
-        return;
-    }
-    if let PathMatch::Regex(text) = &new.path {
-        let start = literal_start(new.route);
-        let overlapping = prefixes.filter(|prefix| overlap(&prefix.to_ascii_lowercase(), &start));
-        let excluded = Vec::from_iter(overlapping.map(|prefix| prefix.replace('.', "\\."))).join("|");
-        let lookahead = if excluded.is_empty() { excluded } else { format!("(?!(?:{excluded})(?:/|$))") };
-        new.path = PathMatch::Regex(format!("{lookahead}{}", whole_path(text)));
-    }
-    if all.iter().all(|earlier| earlier.path != new.path) {
-        all.push(new);
+
+        if let PathMatch::Regex(text) = &new.path {
+            let mut earlier = Vec::from_iter(overlapping(&self.prefixes, &literal_start(new.route)).flatten());
+            earlier.sort();
+            let excluded = Vec::from_iter(earlier.iter().map(|(_, prefix)| prefix.replace('.', "\\."))).join("|");
+            let lookahead = if excluded.is_empty() { excluded } else { format!("(?!(?:{excluded})(?:/|$))") };
+            new.path = PathMatch::Regex(format!("{lookahead}{}", whole_path(text)));
+        }
+        let is_new = self.matches.insert(new.path.clone());
+        if !is_new {
+            return;
+        }
+
+        if let PathMatch::Prefix(prefix) = &new.path {
+            self.prefixes.entry(prefix.to_ascii_lowercase()).or_default().push((self.paths.len(), prefix.clone()));
+        }
+        self.paths.push(new);
     }
 }
 
@@ -177,15 +193,16 @@ fn whole_path(regex: &str) -> String {
 
 /// Pads each regex with empty groups until it is longer than the later ones that may match the same request.
 fn rank_regexes(all: &mut [ConvertedPath<'_>]) {
-    let mut later: Vec<(String, usize)> = Vec::new();
+    // The length of the longest later regex with each literal start.
+    let mut later: BTreeMap<String, usize> = BTreeMap::new();
     for one in all.iter_mut().rev() {
         let start = literal_start(one.route);
         let PathMatch::Regex(text) = &mut one.path else { continue };
-        let longest = later.iter().filter(|(other, _)| overlap(&start, other)).map(|(_, length)| *length).max();
+        let longest = overlapping(&later, &start).copied().max();
         while Some(text.len()) <= longest {
             text.push_str("(?:)");
         }
-        later.push((start, text.len()));
+        later.insert(start, text.len());
     }
 }
 
@@ -195,6 +212,9 @@ fn literal_start(route: &Route<'_>) -> String {
     text.to_ascii_lowercase()
 }
 
-fn overlap(one: &str, other: &str) -> bool {
-    one.starts_with(other) || other.starts_with(one)
+/// Returns the values whose key starts with `text`, or is a start of `text`.
+fn overlapping<'m, T>(map: &'m BTreeMap<String, T>, text: &str) -> impl Iterator<Item = &'m T> {
+    let shorter = text.char_indices().filter_map(move |(end, _)| map.get(&text[..end]));
+    let from_text = map.range::<str, _>((Bound::Included(text), Bound::Unbounded));
+    shorter.chain(from_text.take_while(move |(key, _)| key.starts_with(text)).map(|(_, value)| value))
 }

@@ -144,7 +144,7 @@ impl RuleBuilder<'_> {
             return Err(format!("a BackendTLSPolicy for Service {service} would also apply to its TCPRoute"));
         }
         let declared = self.input.inventory.get(&ObjectId::new(ObjectKind::Service, service.clone()));
-        let ports = declared.map_or(&[][..], |service| list(&service["spec"]["ports"]));
+        let ports = declared.as_ref().map_or(&[][..], |service| list(&service["spec"]["ports"]));
         let port_name = ports.iter().find(|port| port["port"] == pool.port).map(|port| &port["name"]);
         let target = json!({ "group": "", "kind": "Service", "name": pool.service, "sectionName": port_name });
         let mut target = without_empty(target);

@@ -103,7 +103,7 @@ fn parse(
             service.namespace
         ));
     }
-    let object = inventory.get(&ObjectId::new(ObjectKind::Service, service.clone())).unwrap_or(&Value::Null);
+    let object = inventory.get(&ObjectId::new(ObjectKind::Service, service.clone())).unwrap_or_default();
     let may_be_external = is_tcp && settings.tenancy.external_names.contains(&service.namespace);
     if object["spec"]["type"] == "ExternalName" && !may_be_external {
         return Err(format!("Service {service} has type ExternalName, which needs TCP and tenancy.externalNames"));

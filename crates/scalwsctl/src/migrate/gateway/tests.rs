@@ -95,7 +95,7 @@ fn convert(objects: &[Value]) -> Converted {
         let ingresses = nginx.ingresses(&inventory).selected;
         let (mut state, _) = dry_run::cluster_state(&inventory, plan, &ingresses, &settings, false).unwrap();
         for (_, service) in inventory.all(ObjectKind::Service) {
-            state.apply(&Change::Put(Object::from_value(service.clone()).unwrap().into()));
+            state.apply(&Change::Put(Object::from_value(service).unwrap().into()));
         }
         Resources::of_fleet(&translate(&state).fleets[&FleetName::new(FLEET.0, FLEET.1)]).unwrap()
     };
@@ -440,6 +440,41 @@ fn an_ingress_that_cannot_be_converted_is_kept_with_all_that_share_its_hosts() {
 fn a_host_is_kept_if_an_ingress_of_another_namespace_would_take_it() {
     let converted = convert(&[at("a/owner", "/", BASIC), at("b/loser", "/", &[])]);
     assert!(converted.plan.objects.is_empty(), "{:?}", converted.plan.objects);
+}
+
+#[test]
+fn a_wildcard_is_kept_if_it_covers_a_host_of_another_namespace_at_any_depth() {
+    let root = |name, host| ingress(name, host, &[("/", "Prefix", "s0")], &[]);
+    let converted = convert(&[
+        root("a/wide", "*.w.test"),
+        root("a/own", "a.w.test"),
+        root("b/deep", "b.c.w.test"),
+        root("b/later", "z.y.w.test"),
+        root("a/alike", "*.x.test"),
+        root("b/suffix", "bx.test"),
+    ]);
+    let why = "remains an Ingress: a listener for *.w.test could take b.c.w.test from another namespace";
+    assert_eq!(converted.said("gateway"), why);
+}
+
+#[test]
+fn a_wildcard_whose_certificate_a_kept_ingress_uses_is_kept_in_each_namespace() {
+    let root = |name, host, annotations| ingress(name, host, &[("/", "Prefix", "s0")], annotations);
+    let unconvertible: Annotations<'_> = &[("rewrite-target", "/x?y=1")];
+    let mut apart = root("c/apart", "c.test", &[]);
+    apart["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["port"] = json!({"number": 80});
+    let converted = convert(&[
+        with_tls(root("a/wide", "*.a.test", &[])),
+        root("a/old", "old.a.test", unconvertible),
+        with_tls(root("b/wide", "*.b.test", &[])),
+        root("b/old", "old.b.test", unconvertible),
+        apart,
+    ]);
+
+    assert_eq!(Vec::from_iter(converted.plan.replaced.keys().map(ToString::to_string)), ["c/apart"]);
+    for host in ["old.a.test", "old.b.test"] {
+        assert_eq!(converted.said("gateway").matches(&format!("would change how {host} is served")).count(), 1);
+    }
 }
 
 #[test]

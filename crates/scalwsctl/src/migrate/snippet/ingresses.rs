@@ -67,13 +67,16 @@ pub(in crate::migrate) fn convert(inventory: &Inventory, nginx: &Nginx, omitted:
             Err(failures) => converter.results.extend(failures.into_iter().map(|(id, why)| (id, Err(why)))),
         }
     };
+    let unconverted = converter.unconverted_server_snippets();
     for (ingress, merged) in all.iter().zip(policies) {
-        converter.report(ingress, &hosts, &merged, plan);
+        converter.report(ingress, &hosts, &unconverted, &merged, plan);
         converter.attach(ingress, merged, inventory, nginx, plan);
     }
 }
 
 type Hosts<'a> = BTreeMap<&'a str, Host<'a>>;
+/// For each host, the Ingresses whose `server-snippet` is not converted.
+type Unconverted<'a> = BTreeMap<&'a str, Vec<&'a NamespacedName>>;
 type Failures<'a> = Vec<((&'a NamespacedName, &'static str), Unsupported)>;
 
 impl<'a> Converter<'a> {
@@ -176,7 +179,24 @@ impl<'a> Converter<'a> {
         Ok(merged)
     }
 
-    fn report(&self, ingress: &'a NginxIngress, hosts: &Hosts<'_>, merged: &Merged, plan: &mut Plan) {
+    fn unconverted_server_snippets(&self) -> Unconverted<'a> {
+        let mut unconverted = Unconverted::new();
+        for (&host, ingresses) in &self.by_host {
+            let keys = ingresses.iter().map(|&ingress| ingress.key());
+            let failed = keys.filter(|key| self.results.get(&(*key, SERVER)).is_some_and(Result::is_err));
+            unconverted.insert(host, failed.collect());
+        }
+        unconverted
+    }
+
+    fn report(
+        &self,
+        ingress: &'a NginxIngress,
+        hosts: &Hosts<'_>,
+        unconverted: &Unconverted<'_>,
+        merged: &Merged,
+        plan: &mut Plan,
+    ) {
         let key = ingress.key();
         let mut remarks = Vec::new();
         for (name, _) in KINDS {
@@ -212,10 +232,7 @@ impl<'a> Converter<'a> {
                     host.conversion.differences.iter().map(|text| Remark::new(Compatibility::Differs, SERVER, text)),
                 );
             }
-            let others = self.by_host.get(name).into_iter().flatten().map(|other| other.key());
-            for other in
-                others.filter(|other| *other != key && self.results.get(&(*other, SERVER)).is_some_and(Result::is_err))
-            {
+            for other in unconverted.get(name).into_iter().flatten().filter(|other| **other != key) {
                 let text = format!(
                     "the snippet of {other} also covers {name} and is not converted, so this Ingress is served without \
                      any access control in it"
