@@ -59,7 +59,7 @@ pub enum Content {
     Unreadable(Unreadable),
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct FileState {
     /// The objects that this file owns.
     owns: SmallSet<ObjectId>,
@@ -69,7 +69,7 @@ struct FileState {
     problems: Option<Box<Problems>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Problems {
     /// Not empty.
     findings: Vec<FileFinding>,
@@ -79,7 +79,7 @@ struct Problems {
     documents: Vec<Document>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Owned {
     file: FilePath,
     object: Arc<Object>,

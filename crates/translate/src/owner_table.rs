@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use compact_str::CompactString;
 use config::{Domain, ListenerName};
 
+use crate::collections::ChunkedMap;
 use crate::fleet_name::FleetName;
 use crate::stored_format::{NewerFormat, STORED_FORMAT};
 
@@ -133,7 +134,7 @@ impl Released {
 /// The namespace that holds each host and port of all fleets.
 #[derive(Clone, Debug, Default)]
 pub struct OwnerTable {
-    rows: BTreeMap<RowId, Row>,
+    rows: ChunkedMap<RowId, Row>,
     released: Released,
     version: u64,
 }
@@ -195,7 +196,7 @@ impl OwnerTable {
             if row.is_released {
                 self.released.set(id, &row, true);
             }
-            self.rows.insert(id, row);
+            self.rows.insert_new(id, row);
         }
         self.version += 1;
         old
@@ -215,7 +216,7 @@ impl OwnerTable {
     pub(crate) fn overwrite(&mut self, stored: &OwnerTable) -> BTreeSet<RowId> {
         let meaning = |row: &Row| (row.namespace.clone(), row.is_released.then_some(row.since));
         let mut changed = BTreeSet::new();
-        for (id, row) in &stored.rows {
+        for (id, row) in stored.rows.iter() {
             let own = self.get(*id);
             let host = row.host.clone().or_else(|| own?.host.clone());
             if own.is_none_or(|own| meaning(own) != meaning(row) || own.host != host) {
@@ -231,7 +232,7 @@ impl OwnerTable {
     /// Namespaces share the space evenly, so one with many hosts displaces none of a smaller one.
     pub fn encode(&self, limit: usize) -> (Vec<u8>, bool) {
         let mut namespaces: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        for (id, row) in &self.rows {
+        for (id, row) in self.rows.iter() {
             namespaces.entry(&row.namespace).or_default().push((row.is_released, *id, row.since));
         }
         let mut namespaces = Vec::from_iter(namespaces);
@@ -362,7 +363,7 @@ mod tests {
             assert!(bytes.len() <= limit, "{limit}");
             let decoded = OwnerTable::decode(&bytes).unwrap();
             let of_first = decoded.rows.values().filter(|row| row.namespace == "first").count();
-            assert!(of_first.abs_diff(decoded.rows.len() - of_first) <= 2, "{limit}");
+            assert!(of_first.abs_diff(decoded.rows.keys().count() - of_first) <= 2, "{limit}");
         }
     }
 
@@ -370,7 +371,7 @@ mod tests {
     fn a_newer_format_is_an_error_whatever_follows_it() {
         let (current, _) = table(&[(1, Some("a"))]).encode(usize::MAX);
         assert!(current.starts_with(b"\x08format=2\0\0\0\0\x01a"));
-        assert_eq!(OwnerTable::decode(&current).unwrap().rows.len(), 1);
+        assert_eq!(OwnerTable::decode(&current).unwrap().rows.keys().count(), 1);
         for newer in [&b"\x08format=3"[..], b"\x09format=10\xff\xff"] {
             assert!(OwnerTable::decode(newer).is_err());
         }
@@ -400,11 +401,11 @@ mod tests {
         for namespace in ["second", "third", "fourth"] {
             release(&mut table, namespace, RELEASED_PER_NAMESPACE_MAX, 3);
         }
-        assert_eq!(table.rows.len(), 1 + RELEASED_MAX);
+        assert_eq!(table.rows.keys().count(), 1 + RELEASED_MAX);
         assert_eq!(count(&table, "honest"), 10_000);
 
         table.expire(4 + RELEASED_SECONDS);
-        assert_eq!(table.rows.len(), 1);
+        assert_eq!(table.rows.keys().count(), 1);
         assert!(table.released.counts.is_empty() && table.released.by_namespace.is_empty());
     }
 

@@ -3,8 +3,9 @@
 //! A B-tree node allocates room for eleven entries, but most hosts have one claim and most Services one reader.
 
 use std::borrow::Borrow;
-use std::collections::BTreeMap;
 use std::fmt;
+
+use super::ChunkedMap;
 
 /// The length above which the slice becomes a tree, because inserting into a slice takes linear time.
 const SLICE_LEN_MAX: usize = 16;
@@ -19,8 +20,7 @@ enum Entries<K, V> {
     /// Sorted by key.
     Few(Box<[(K, V)]>),
     /// Kept until the map is empty.
-    #[expect(clippy::box_collection, reason = "the box keeps the common variants small")]
-    Tree(Box<BTreeMap<K, V>>),
+    Tree(ChunkedMap<K, V>),
 }
 
 /// An ordered set built on [`SmallMap`].
@@ -32,7 +32,7 @@ impl<K, V> Default for SmallMap<K, V> {
     }
 }
 
-impl<K: Ord, V> SmallMap<K, V> {
+impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
     fn search<Q: Ord + ?Sized>(entries: &[(K, V)], key: &Q) -> Result<usize, usize>
     where
         K: Borrow<Q>,
@@ -41,7 +41,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     }
 
     /// Returns the entries as a slice, or else as a tree.
-    fn entries(&self) -> Result<&[(K, V)], &BTreeMap<K, V>> {
+    fn entries(&self) -> Result<&[(K, V)], &ChunkedMap<K, V>> {
         match &self.0 {
             Entries::One(entry) => Ok(std::slice::from_ref(entry)),
             Entries::Few(entries) => Ok(entries),
@@ -49,7 +49,7 @@ impl<K: Ord, V> SmallMap<K, V> {
         }
     }
 
-    fn entries_mut(&mut self) -> Result<&mut [(K, V)], &mut BTreeMap<K, V>> {
+    fn entries_mut(&mut self) -> Result<&mut [(K, V)], &mut ChunkedMap<K, V>> {
         match &mut self.0 {
             Entries::One(entry) => Ok(std::slice::from_mut(entry)),
             Entries::Few(entries) => Ok(entries),
@@ -62,13 +62,19 @@ impl<K: Ord, V> SmallMap<K, V> {
         let mut entries = match std::mem::take(self).0 {
             Entries::One(entry) => vec![entry],
             Entries::Few(entries) => entries.into_vec(),
-            Entries::Tree(tree) => tree.into_iter().collect(),
+            Entries::Tree(tree) => tree.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),
         };
         let result = change(&mut entries);
         self.0 = match <[_; 1]>::try_from(entries) {
             Ok([entry]) => Entries::One(entry),
             Err(entries) if entries.len() <= SLICE_LEN_MAX => Entries::Few(entries.into()),
-            Err(entries) => Entries::Tree(Box::new(entries.into_iter().collect())),
+            Err(entries) => {
+                let mut tree = ChunkedMap::default();
+                for (key, value) in entries {
+                    tree.insert_new(key, value);
+                }
+                Entries::Tree(tree)
+            }
         };
         result
     }
@@ -107,7 +113,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     pub fn or_insert_with(&mut self, key: K, make: impl FnOnce() -> V) -> &mut V {
         let found = self.entries().ok().map(|entries| Self::search(entries, &key));
         let at = match found {
-            None => return self.entries_mut().err().expect("it is a tree").entry(key).or_insert_with(make),
+            None => return self.entries_mut().err().expect("it is a tree").or_insert_with(key, make),
             Some(Ok(at)) => at,
             Some(Err(at)) if self.is_empty() => {
                 self.0 = Entries::One((key, make()));
@@ -168,7 +174,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         let few = self.entries().ok();
         let many = self.entries().err();
-        few.into_iter().flatten().map(|(key, value)| (key, value)).chain(many.into_iter().flatten())
+        few.into_iter().flatten().map(|(key, value)| (key, value)).chain(many.into_iter().flat_map(ChunkedMap::iter))
     }
 
     /// Iterates over the entries in key order, with mutable values.
@@ -177,12 +183,22 @@ impl<K: Ord, V> SmallMap<K, V> {
             Ok(entries) => (Some(entries), None),
             Err(tree) => (None, Some(tree)),
         };
-        few.into_iter().flatten().map(|(key, value)| (&*key, value)).chain(many.into_iter().flatten())
+        few.into_iter()
+            .flatten()
+            .map(|(key, value)| (&*key, value))
+            .chain(many.into_iter().flat_map(ChunkedMap::iter_mut))
     }
 
     /// Iterates over the keys in order.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         self.iter().map(|(key, _)| key)
+    }
+
+    /// Iterates over the keys from `first` on, in order.
+    pub fn keys_from(&self, first: K) -> impl Iterator<Item = &K> {
+        let few = self.entries().ok().map(|entries| &entries[entries.partition_point(|(key, _)| *key < first)..]);
+        let many = self.entries().err().map(|tree| tree.keys_from(&first));
+        few.into_iter().flatten().map(|(key, _)| key).chain(many.into_iter().flatten())
     }
 
     /// Iterates over the values in key order.
@@ -194,12 +210,12 @@ impl<K: Ord, V> SmallMap<K, V> {
     pub fn first(&self) -> Option<(&K, &V)> {
         match self.entries() {
             Ok(entries) => entries.first().map(|(key, value)| (key, value)),
-            Err(tree) => tree.first_key_value(),
+            Err(tree) => tree.iter().next(),
         }
     }
 }
 
-impl<K: Ord, I: Ord, V> SmallMap<K, SmallMap<I, V>> {
+impl<K: Ord + Clone, I: Ord + Clone, V: Clone> SmallMap<K, SmallMap<I, V>> {
     /// Removes `inner` from the map at `key`, and the map itself if that leaves it empty.
     pub fn remove_nested(&mut self, key: &K, inner: &I) {
         let Some(map) = self.get_mut(key) else { return };
@@ -210,7 +226,7 @@ impl<K: Ord, I: Ord, V> SmallMap<K, SmallMap<I, V>> {
     }
 }
 
-impl<K: Ord, V> FromIterator<(K, V)> for SmallMap<K, V> {
+impl<K: Ord + Clone, V: Clone> FromIterator<(K, V)> for SmallMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> SmallMap<K, V> {
         let mut map = SmallMap::default();
         entries.into_iter().for_each(|(key, value)| drop(map.insert(key, value)));
@@ -218,15 +234,15 @@ impl<K: Ord, V> FromIterator<(K, V)> for SmallMap<K, V> {
     }
 }
 
-impl<K: Ord, V: PartialEq> PartialEq for SmallMap<K, V> {
+impl<K: Ord + Clone, V: Clone + PartialEq> PartialEq for SmallMap<K, V> {
     fn eq(&self, other: &SmallMap<K, V>) -> bool {
         self.iter().eq(other.iter())
     }
 }
 
-impl<K: Ord, V: Eq> Eq for SmallMap<K, V> {}
+impl<K: Ord + Clone, V: Clone + Eq> Eq for SmallMap<K, V> {}
 
-impl<K: Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for SmallMap<K, V> {
+impl<K: Ord + Clone + fmt::Debug, V: Clone + fmt::Debug> fmt::Debug for SmallMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.iter()).finish()
     }
@@ -234,6 +250,8 @@ impl<K: Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for SmallMap<K, V> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use proptest::prelude::*;
 

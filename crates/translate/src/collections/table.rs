@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::hash::Hash;
+use std::sync::Arc;
 
 use foldhash::quality::FixedState;
 use indexmap::IndexMap;
@@ -11,45 +12,116 @@ use super::SmallMap;
 /// A map for long string keys, which a B-tree of 50,000 entries would compare about thirty times per lookup.
 ///
 /// The seed is fixed. A tenant who crafts colliding names slows down lookups of those names only.
+///
+/// A clone shares the entries. While they are shared, each table keeps its writes in an overlay. The first write after
+/// that merges the overlay.
 #[derive(Clone)]
-pub struct Table<K, V>(IndexMap<K, V, FixedState>);
+pub struct Table<K, V> {
+    base: Arc<IndexMap<K, V, FixedState>>,
+    /// `None` hides an entry of `base`.
+    overlay: IndexMap<K, Option<V>, FixedState>,
+    /// How many entries the overlay adds in total.
+    growth: isize,
+}
 
 impl<K: Ord + Hash, V> Table<K, V> {
+    fn entry(&self, key: &K) -> Option<(&K, &V)> {
+        match self.overlay.get_key_value(key) {
+            Some((key, value)) => Some((key, value.as_ref()?)),
+            None => self.base.get_key_value(key),
+        }
+    }
+
     /// Returns the value of `key`.
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.0.get(key)
+        self.entry(key).map(|(_, value)| value)
     }
 
     /// Returns the stored key that equals `key`.
     pub fn key(&self, key: &K) -> Option<&K> {
-        self.0.get_key_value(key).map(|(key, _)| key)
-    }
-
-    /// Returns the value of `key` mutably.
-    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.0.get_mut(key)
+        self.entry(key).map(|(key, _)| key)
     }
 
     /// Returns whether `key` is present.
     pub fn contains_key(&self, key: &K) -> bool {
-        self.0.contains_key(key)
+        self.entry(key).is_some()
+    }
+
+    /// Returns the number of entries.
+    pub fn len(&self) -> usize {
+        self.base.len().saturating_add_signed(self.growth)
+    }
+
+    /// Returns whether there are no entries.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns all entries in key order. Sorts on every call.
+    pub fn sorted(&self) -> Vec<(&K, &V)> {
+        let mut all = Vec::with_capacity(self.len());
+        all.extend(self.base.iter().filter(|(key, _)| !self.overlay.contains_key(*key)));
+        all.extend(self.overlay.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))));
+        // Entries are mostly inserted in sorted runs, which the stable sort merges.
+        all.sort_by_key(|(key, _)| *key);
+        all
+    }
+}
+
+impl<K: Ord + Hash + Clone, V: Clone> Table<K, V> {
+    fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.base) > 1
+    }
+
+    /// Returns the entries of a table that is not shared.
+    fn merged(&mut self) -> &mut IndexMap<K, V, FixedState> {
+        let base = Arc::make_mut(&mut self.base);
+        if self.overlay.is_empty() {
+            return base;
+        }
+
+        for (key, value) in std::mem::take(&mut self.overlay) {
+            match value {
+                Some(value) => base.insert(key, value),
+                None => base.swap_remove(&key),
+            };
+        }
+        self.growth = 0;
+        base
+    }
+
+    /// Returns the place of a key in the overlay, with the current value.
+    fn overlaid(&mut self, key: &K) -> &mut Option<V> {
+        self.overlay.entry(key.clone()).or_insert_with(|| self.base.get(key).cloned())
+    }
+
+    /// Returns the value of `key` mutably.
+    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        if self.is_shared() { self.overlaid(key).as_mut() } else { self.merged().get_mut(key) }
     }
 
     /// Inserts a value and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        self.0.insert(key, value)
+        if !self.is_shared() {
+            return self.merged().insert(key, value);
+        }
+        let old = self.overlaid(&key).replace(value);
+        self.growth += isize::from(old.is_none());
+        old
     }
 
     /// Removes `key` and returns its value.
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        self.0.swap_remove(key)
+        if !self.is_shared() {
+            return self.merged().swap_remove(key);
+        }
+        let old = self.overlaid(key).take();
+        self.growth -= isize::from(old.is_some());
+        old
     }
 
     /// Inserts or removes a value, and returns the previous one.
-    pub fn set(&mut self, key: &K, value: Option<V>) -> Option<V>
-    where
-        K: Clone,
-    {
+    pub fn set(&mut self, key: &K, value: Option<V>) -> Option<V> {
         match value {
             Some(value) => self.insert(key.clone(), value),
             None => self.remove(key),
@@ -59,32 +131,17 @@ impl<K: Ord + Hash, V> Table<K, V> {
     /// Returns the value of `key`, inserting the default if it is absent.
     pub fn or_default(&mut self, key: &K) -> &mut V
     where
-        K: Clone,
         V: Default,
     {
-        self.0.entry(key.clone()).or_default()
-    }
-
-    /// Returns the number of entries.
-    pub fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    /// Returns whether there are no entries.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Returns all entries in key order. Sorts on every call.
-    pub fn sorted(&self) -> Vec<(&K, &V)> {
-        let mut all: Vec<_> = self.0.iter().collect();
-        // Entries are mostly inserted in sorted runs, which the stable sort merges.
-        all.sort_by_key(|(key, _)| *key);
-        all
+        if !self.is_shared() {
+            return self.merged().entry(key.clone()).or_default();
+        }
+        self.growth += isize::from(!self.contains_key(key));
+        self.overlaid(key).get_or_insert_default()
     }
 }
 
-impl<K: Ord + Hash, I: Ord, V> Table<K, SmallMap<I, V>> {
+impl<K: Ord + Hash + Clone, I: Ord + Clone, V: Clone> Table<K, SmallMap<I, V>> {
     /// Removes `inner` from the map at `key`, and the map itself if that leaves it empty.
     pub fn remove_nested(&mut self, key: &K, inner: &I) {
         let Some(map) = self.get_mut(key) else { return };
@@ -108,7 +165,7 @@ impl<K: Ord + Hash + Clone, I: Ord + Clone> Table<K, SmallMap<I, u32>> {
 
 impl<K, V> Default for Table<K, V> {
     fn default() -> Table<K, V> {
-        Table(IndexMap::default())
+        Table { base: Arc::default(), overlay: IndexMap::default(), growth: 0 }
     }
 }
 
@@ -128,6 +185,28 @@ mod tests {
     use super::*;
 
     proptest! {
+        #[test]
+        fn a_table_and_its_clones_behave_like_separate_btree_maps(
+            steps in prop::collection::vec((0..3usize, 0..8u8, 0..12u8), 0..100)
+        ) {
+            let mut pairs = vec![(Table::<u8, usize>::default(), BTreeMap::new()); 3];
+            for (number, (which, action, key)) in steps.into_iter().enumerate() {
+                let (table, tree) = &mut pairs[which];
+                match action {
+                    0 => pairs[(which + 1) % 3] = pairs[which].clone(),
+                    1 => pairs[which] = Default::default(),
+                    2 => prop_assert_eq!(table.or_default(&key), tree.entry(key).or_default()),
+                    3 => prop_assert_eq!(table.get_mut(&key).map(std::mem::take), tree.get_mut(&key).map(std::mem::take)),
+                    4 => prop_assert_eq!(table.remove(&key), tree.remove(&key)),
+                    _ => prop_assert_eq!(table.insert(key, number), tree.insert(key, number)),
+                }
+                for (table, tree) in &pairs {
+                    prop_assert!(table.sorted().into_iter().eq(tree.iter()));
+                    prop_assert_eq!((table.len(), table.get(&key)), (tree.len(), tree.get(&key)));
+                }
+            }
+        }
+
         #[test]
         fn behaves_like_a_btree_map(steps in prop::collection::vec((0..80u8, any::<bool>()), 0..300)) {
             let (mut table, mut tree) = (Table::default(), BTreeMap::new());

@@ -14,7 +14,7 @@ use crate::model::{
 };
 use crate::objects::{ObjectId, SecretBytes};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     fleets: BTreeMap<FleetName, FleetLedger>,
     /// Fleets that were removed in this step.
@@ -27,7 +27,7 @@ pub(crate) struct Ledger {
     new_names: Table<ResourceId, ()>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct FleetLedger {
     resources: Tracked<ResourceId, Contents>,
     secrets: Tracked<SecretDigest, SecretBytes>,
@@ -36,7 +36,7 @@ struct FleetLedger {
 }
 
 /// A [`Resource`] without its ID. Most have no secrets, and then need no more room than their bytes.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 enum Contents {
     Plain(Bytes),
     WithSecrets(Box<(Bytes, Vec<SecretDigest>)>),
@@ -57,7 +57,7 @@ impl Contents {
 }
 
 /// A table that reports what a step has changed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Tracked<K: Ord + Hash, V> {
     now: Table<K, V>,
     /// The replaced value of each write, in order. `None` during the first step, in which everything is new.
@@ -70,7 +70,7 @@ impl<K: Ord + Hash, V> Default for Tracked<K, V> {
     }
 }
 
-impl<K: Ord + Hash + Clone, V: PartialEq> Tracked<K, V> {
+impl<K: Ord + Hash + Clone, V: Clone + PartialEq> Tracked<K, V> {
     /// Sets or removes a value.
     fn write(&mut self, key: &K, value: Option<V>) {
         if self.now.get(key) != value.as_ref() {
@@ -103,10 +103,7 @@ impl<K: Ord + Hash + Clone, V: PartialEq> Tracked<K, V> {
     }
 
     /// Finishes the step and returns its changes, with each key converted by `name`.
-    fn changes<N: Ord>(&mut self, name: fn(&K) -> N) -> BTreeMap<N, Option<V>>
-    where
-        V: Clone,
-    {
+    fn changes<N: Ord>(&mut self, name: fn(&K) -> N) -> BTreeMap<N, Option<V>> {
         let mut changes = Vec::new();
         self.finish(|key, value| changes.push((name(key), value.cloned())));
         changes.into_iter().collect()
@@ -198,6 +195,18 @@ impl Ledger {
 
     pub(crate) fn drafts(&self) -> &Table<ObjectId, Arc<Draft>> {
         &self.drafts.now
+    }
+
+    pub(crate) fn fleets(&self) -> impl Iterator<Item = &FleetName> {
+        self.fleets.keys()
+    }
+
+    pub(crate) fn bytes(&self, fleet: &FleetName, id: &ResourceId) -> Option<Bytes> {
+        Some(self.fleets.get(fleet)?.resources.now.get(id)?.resource(id).bytes)
+    }
+
+    pub(crate) fn ids(&self, fleet: &FleetName) -> impl Iterator<Item = &ResourceId> + use<'_> {
+        self.fleets.get(fleet).into_iter().flat_map(|fleet| fleet.resources.now.sorted()).map(|(id, _)| id)
     }
 
     pub(crate) fn translation(&self) -> Translation {

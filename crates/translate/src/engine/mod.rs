@@ -6,6 +6,7 @@ mod host_list;
 mod ledger;
 mod owner_changes;
 mod owners;
+mod preview;
 mod public_services;
 mod readers;
 mod refcounts;
@@ -42,7 +43,9 @@ pub use units::BudgetUsage;
 ///
 /// After every step the result equals that of [`crate::translate`], with the owner table from before the step or after
 /// it. A unit of work runs only if a key that it declares has changed, and an unchanged result invalidates nothing.
-#[derive(Debug)]
+///
+/// A clone is independent and cheap, because the large collections are copied only where one side writes.
+#[derive(Clone, Debug)]
 pub struct Engine {
     cluster: ClusterState,
     stages: Stages,
@@ -105,11 +108,17 @@ impl Engine {
             return self.rebuild();
         }
 
-        // Queue the units that read what has changed or expired.
+        self.queue_changes(&changes);
+        self.run();
+        self.ledger.finish()
+    }
+
+    /// Queues the units that read what has changed or expired.
+    fn queue_changes(&mut self, changes: &[Change]) {
         while let Some(target) = self.cluster.pop_expired_warning() {
             self.invalidate(&Key::PoliciesOf(target));
         }
-        for change in &changes {
+        for change in changes {
             self.apply_change(change);
         }
         let now = self.cluster.time();
@@ -117,9 +126,6 @@ impl Engine {
             self.invalidate(&Key::Secret(secret));
         }
         self.queue.extend(self.reservations.ended(now).cloned().map(Unit::host));
-
-        self.run();
-        self.ledger.finish()
     }
 
     /// Sets the time of the following steps, in Unix seconds. It only dates and expires what the engine records.
@@ -184,12 +190,17 @@ impl Engine {
         old.map_or(whole, |old| old.difference(&self.translation()))
     }
 
-    fn run(&mut self) {
+    fn run_first_unit(&mut self) {
+        let Some(unit) = self.queue.pop_first() else { return };
+        self.units_run += 1;
+        self.run_unit(&unit);
         // Units invalidate only later units, so each runs once.
-        while let Some(unit) = self.queue.pop_first() {
-            self.units_run += 1;
-            self.run_unit(&unit);
-            debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
+        debug_assert!(self.queue.first().is_none_or(|next| *next > unit), "{unit:?} woke an earlier unit");
+    }
+
+    fn run(&mut self) {
+        while !self.queue.is_empty() {
+            self.run_first_unit();
         }
 
         self.refcounts.flush(&self.stages, &mut self.ledger);

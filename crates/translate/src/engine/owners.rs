@@ -14,7 +14,7 @@ use crate::stages::Unit;
 use crate::tenancy::port_owner::HostOwners;
 
 /// What a step does with a row of the owner table.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RowChange {
     host: Option<RowHost>,
     /// `None` releases the row.

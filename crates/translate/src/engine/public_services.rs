@@ -9,7 +9,7 @@ use crate::fleet::public_addresses;
 use crate::model::BackendRef;
 use crate::objects::NamespacedName;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct PublicServices {
     /// The Services that have a public address.
     pub(super) all: BTreeSet<NamespacedName>,

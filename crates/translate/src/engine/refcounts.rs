@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::hash::Hash;
+use std::sync::Arc;
 
 use config::{CertificateName, MemberSetName, Resource, ResourceId, SecretDigest};
 
@@ -16,9 +17,9 @@ use crate::references::pool;
 use crate::stages::Stages;
 
 /// Reference counts, grouped by the object from which the resources are built.
-type Counts<K> = Table<NamespacedName, SmallMap<K, usize>>;
+type Counts<K, Of = NamespacedName> = Table<Of, SmallMap<K, usize>>;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RefCounts {
     /// By Service.
     pools: Counts<(ServicePool, FleetName)>,
@@ -26,6 +27,9 @@ pub(crate) struct RefCounts {
     certificates: Counts<(CertificateName, FleetName)>,
     /// By Service.
     backends: Counts<BackendRef>,
+    policies: Counts<(ResourceId, FleetName), ResourceId>,
+    /// The contents that each policy was last emitted with.
+    policy_contents: Table<(ResourceId, FleetName), Arc<SharedResources>>,
     /// The private key that each certificate was last emitted with.
     keys: Table<(CertificateName, FleetName), SecretDigest>,
     /// The derived sets that each member set was last emitted with.
@@ -36,10 +40,11 @@ pub(crate) struct RefCounts {
     stale_pools: BTreeSet<(ServicePool, FleetName)>,
     stale_certificates: BTreeSet<(CertificateName, FleetName)>,
     stale_backends: BTreeSet<BackendRef>,
+    stale_policies: BTreeSet<(ResourceId, FleetName)>,
 }
 
 /// Values that their users build. All users of a value change in the same step, so the last write wins.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Counted<K: Ord + Hash, V> {
     counts: Table<(FleetName, K), usize>,
     /// Pending ledger writes, in order.
@@ -74,7 +79,13 @@ impl<K: Ord + Hash + Clone, V: Clone> Counted<K, V> {
     }
 }
 
-fn count<K: Ord + Clone>(counts: &mut Counts<K>, stale: &mut BTreeSet<K>, of: &NamespacedName, key: K, add: bool) {
+fn count<K: Ord + Clone, Of: Ord + Hash + Clone>(
+    counts: &mut Counts<K, Of>,
+    stale: &mut BTreeSet<K>,
+    of: &Of,
+    key: K,
+    add: bool,
+) {
     let named = counts.or_default(of);
     let number = named.or_default(key.clone());
     *number = if add { *number + 1 } else { number.saturating_sub(1) };
@@ -91,11 +102,11 @@ fn count<K: Ord + Clone>(counts: &mut Counts<K>, stale: &mut BTreeSet<K>, of: &N
     }
 }
 
-fn all<'a, K: Ord>(counts: &'a Counts<K>, of: &NamespacedName) -> impl Iterator<Item = &'a K> {
+fn all<'a, K: Ord + Clone, Of: Ord + Hash>(counts: &'a Counts<K, Of>, of: &Of) -> impl Iterator<Item = &'a K> {
     counts.get(of).into_iter().flat_map(SmallMap::keys)
 }
 
-fn is_referenced<K: Ord>(counts: &Counts<K>, of: &NamespacedName, key: &K) -> bool {
+fn is_referenced<K: Ord + Clone, Of: Ord + Hash>(counts: &Counts<K, Of>, of: &Of, key: &K) -> bool {
     counts.get(of).is_some_and(|named| named.contains(key))
 }
 
@@ -105,6 +116,7 @@ impl RefCounts {
         shared.pools.keys().for_each(|pool| self.pool(fleet, pool, add));
         let Some(extras) = &shared.extras else { return };
         extras.certificates.keys().for_each(|certificate| self.certificate(fleet, certificate, add));
+        extras.policies.keys().for_each(|id| self.policy(fleet, id, add));
         extras.resources.iter().for_each(|(id, resource)| self.resources.count(fleet, id, add.then_some(resource)));
         extras.files.iter().for_each(|(digest, bytes)| self.secrets.count(fleet, digest, add.then_some(bytes)));
         extras.sets.iter().for_each(|(name, members)| self.sets.count(fleet, name, add.then_some(members)));
@@ -112,6 +124,10 @@ impl RefCounts {
 
     fn pool(&mut self, fleet: &FleetName, pool: &ServicePool, add: bool) {
         count(&mut self.pools, &mut self.stale_pools, &pool.backend.service, (pool.clone(), fleet.clone()), add);
+    }
+
+    fn policy(&mut self, fleet: &FleetName, id: &ResourceId, add: bool) {
+        count(&mut self.policies, &mut self.stale_policies, id, (id.clone(), fleet.clone()), add);
     }
 
     pub(crate) fn certificate(&mut self, fleet: &FleetName, certificate: &CertificateName, add: bool) {
@@ -133,8 +149,15 @@ impl RefCounts {
         self.stale_certificates.extend(all(&self.certificates, secret).cloned());
     }
 
+    pub(crate) fn policy_changed(&mut self, id: &ResourceId) {
+        self.stale_policies.extend(all(&self.policies, id).cloned());
+    }
+
     /// Writes everything that is stale to the ledger.
     pub(crate) fn flush(&mut self, stages: &Stages, ledger: &mut Ledger) {
+        for key in std::mem::take(&mut self.stale_policies) {
+            self.count_policy_contents(&key, stages);
+        }
         for key in std::mem::take(&mut self.stale_pools) {
             self.flush_pool(&key, stages, ledger);
         }
@@ -147,6 +170,18 @@ impl RefCounts {
         for backend in std::mem::take(&mut self.stale_backends) {
             let wanted = is_referenced(&self.backends, &backend.service, &backend);
             ledger.backend(&backend, if wanted { stages.endpoints(&backend) } else { None });
+        }
+    }
+
+    /// Replaces the reference to the old contents of a policy with one to the current contents, while it has users.
+    fn count_policy_contents(&mut self, key: &(ResourceId, FleetName), stages: &Stages) {
+        let (id, fleet) = key;
+        let new = if is_referenced(&self.policies, id, key) { stages.policy_contents(fleet, id) } else { None };
+        if let Some(new) = new {
+            self.update(fleet, new, true);
+        }
+        if let Some(old) = self.policy_contents.set(key, new.cloned()) {
+            self.update(fleet, &old, false);
         }
     }
 

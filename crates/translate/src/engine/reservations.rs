@@ -9,7 +9,7 @@ use crate::model::HostKey;
 use crate::tenancy::reservation::Reservation;
 
 /// The reservations that the decision for each host depends on.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Reservations {
     by_host: BTreeMap<HostKey, Vec<Reservation>>,
     by_end: BTreeSet<(u32, HostKey)>,

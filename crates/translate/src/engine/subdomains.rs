@@ -1,17 +1,17 @@
 //! This index finds the claimed hosts that a wildcard covers.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 
 use config::Domain;
 
+use crate::collections::ChunkedMap;
 use crate::model::HostKey;
 
 /// The claimed hosts of all fleets. Names with a common suffix are adjacent.
-#[derive(Debug, Default)]
-pub(super) struct Subdomains(BTreeSet<BySuffix>);
+#[derive(Clone, Debug, Default)]
+pub(super) struct Subdomains(ChunkedMap<BySuffix, ()>);
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct BySuffix(HostKey);
 
 impl Ord for BySuffix {
@@ -31,7 +31,7 @@ impl Subdomains {
     pub(super) fn set(&mut self, key: &HostKey, is_claimed: bool) {
         let key = BySuffix(key.clone());
         if is_claimed {
-            self.0.insert(key);
+            self.0.insert_new(key, ());
         } else {
             self.0.remove(&key);
         }
@@ -44,7 +44,7 @@ impl Subdomains {
         // `*` sorts before every other character of a name.
         let first = suffix.and_then(|suffix| format!("*{suffix}").parse::<Domain>().ok());
         let hosts =
-            first.into_iter().flat_map(|first| self.0.range(BySuffix(wildcard.with(&first))..)).map(|key| &key.0);
+            first.into_iter().flat_map(|first| self.0.keys_from(&BySuffix(wildcard.with(&first)))).map(|key| &key.0);
         let is_child = |name: &Domain| !name.is_wildcard() && domain.covers(name.as_str());
         hosts
             .take_while(move |key| {

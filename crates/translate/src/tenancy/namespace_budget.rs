@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::cost::Usage;
 use super::limits::{Excess, Limits, Reference, Totals, Wait, data_limit};
 use super::refusal::{Allowance, Limit, Refusal};
+use crate::collections::ChunkedMap;
 use crate::fleet_shares::Share;
 use crate::objects::{ObjectId, ObjectKind};
 use crate::owner_table::{OwnerTable, RowId};
@@ -59,7 +60,7 @@ impl Age {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NamespaceBudget {
     /// The oldest admitted objects, whose usage is in `totals`.
-    oldest: BTreeMap<Age, Usage>,
+    oldest: ChunkedMap<Age, Usage>,
     totals: Totals,
     /// All newer admitted objects.
     newer: BTreeMap<Age, Usage>,
@@ -143,9 +144,9 @@ impl NamespaceBudget {
     fn put(&mut self, age: Age, usage: Usage, wait: Option<Wait>) {
         if let Some(wait) = wait {
             self.waiting.insert(age, (usage, wait));
-        } else if self.oldest.last_key_value().is_some_and(|(last, _)| age < *last) {
+        } else if self.oldest.keys().next_back().is_some_and(|last| age < *last) {
             self.totals.add(&usage);
-            self.oldest.insert(age, usage);
+            self.oldest.insert_new(age, usage);
         } else {
             self.newer.insert(age, usage);
         }
@@ -358,7 +359,7 @@ impl NamespaceBudget {
     fn count_only_oldest(&mut self, excesses: &BTreeMap<Age, Excess>) {
         while let Some(first) = self.newer.first_entry().filter(|first| !excesses.contains_key(first.key())) {
             let (age, usage) = first.remove_entry();
-            self.oldest.insert(age, usage);
+            self.oldest.insert_new(age, usage);
         }
         for (_, usage) in self.newer.iter().filter(|(age, _)| !excesses.contains_key(age)) {
             self.totals.subtract(usage);

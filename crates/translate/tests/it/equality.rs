@@ -53,6 +53,23 @@ proptest! {
     }
 
     #[test]
+    fn a_preview_matches_the_full_translation_and_neither_engine_affects_the_other(
+        steps in vec((vec(annotated_change(), 1..4), vec(annotated_change(), 1..4)), 1..16)
+    ) {
+        let [mut engine, mut never_copied] = [(); 2].map(|()| Engine::new(settings(true, false)));
+        for (previewed, applied) in steps {
+            let objects = previewed.into_iter().filter_map(|change| match change {
+                Change::Put(object) => Some(object),
+                _ => None,
+            });
+            let (copy, _) = engine.preview(objects.collect(), &|| true).unwrap();
+
+            prop_assert_eq!(engine.apply(applied.clone()), never_copied.apply(applied));
+            prop_assert_eq!(translate(copy.cluster()), copy.translation());
+        }
+    }
+
+    #[test]
     fn the_order_of_arrival_matters_only_through_the_owner_table(
         changes in vec(change(), 1..30), seed in any::<u64>()
     ) {

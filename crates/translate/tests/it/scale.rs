@@ -83,6 +83,17 @@ fn a_point_change_costs_the_same_on_a_crowded_host() {
     assert_eq!(many[2].1, 1);
 }
 
+#[test]
+fn a_preview_allocates_about_the_same_in_a_large_cluster() {
+    let [few, many] = [150, testkit::scaled(1_500, 15_000)].map(|n| {
+        let engine = engine(n, false);
+        let objects = [ingress("i00007", "h7.x.io", "/new", "s0", true), ingress("new", "new.x.io", "/", "s0", false)];
+        let preview = || assert!(engine.preview(objects.map(object).into(), &|| true).is_some());
+        allocation_counter::measure(preview).bytes_total
+    });
+    assert!(many < 2 * few, "{few} and {many} bytes");
+}
+
 fn annotated(mut ingress: Value, annotations: &Value) -> Change {
     ingress["metadata"]["annotations"] = support::prefixed(annotations);
     put(ingress)
