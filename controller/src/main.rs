@@ -4,6 +4,10 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+// The allocator of glibc keeps what a thread has freed, such as the memory of a large `scalwsctl diff`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ! {
     let code = controller::run(&controller::args::Args::parse());
 

@@ -1,82 +1,131 @@
-//! Translates the cluster with some objects replaced, and describes the difference from what is published. It is pure.
+//! Applies objects to a copy of the engine, and describes the difference from what is published.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{FragmentName, HostName, Kind, Network, ResourceId};
+use config::{Envelope, Kind, Network, ResourceId};
 use serde_json::Value;
 use status::{Diff, Effect, EffectKind};
-use translate::objects::{ProxySettings, Secret};
-use translate::{Change, ClusterState, DecodeError, FleetConfig, FleetName, Impact, Object, Severity, Translation};
+use translate::objects::{ProxyFleet, ProxySettings};
+use translate::{
+    DecodeError, Delta, Engine, FleetDelta, FleetName, Impact, NamespacedName, Object, ObjectId, ObjectKind, Severity,
+};
 
 use super::address_ranges::AddressRanges;
 use super::fields::changed_fields;
+use super::memory_guard::MemoryGuard;
 use super::summary::summarize;
 
 /// The maximum number of bytes to compare in one fleet.
 const BYTES_MAX: usize = 256 << 20;
 
-/// Returns the effects of applying `objects`, each of which replaces the object of its name. Other kinds are ignored.
-///
-/// # Errors
-/// Names the first object that an API server would reject, or a fleet whose difference is too large.
-pub(crate) fn preview(mut cluster: ClusterState, before: &Translation, objects: Vec<Value>) -> Result<Diff, String> {
+/// Returns the objects whose drafts list a resource.
+type UsersOf<'a> = &'a dyn Fn(&FleetName, &ResourceId) -> Vec<ObjectId>;
+
+/// Why there is no preview.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PreviewError {
+    /// Names the first object that an API server would reject, or a fleet whose difference is too large.
+    #[error("{0}")]
+    Invalid(String),
+    #[error(
+        "the manifests affect too many routes to compare within the controller's memory limit; send fewer objects at \
+         once, or raise the limit"
+    )]
+    OutOfMemory,
+}
+
+/// Returns the effects of applying `values`, each of which replaces the object of its name. Other kinds are ignored.
+pub(crate) fn preview(
+    before: &Engine,
+    values: Vec<Value>,
+    users_of: UsersOf<'_>,
+    guard: &MemoryGuard,
+) -> Result<Diff, PreviewError> {
     let mut effects = BTreeSet::new();
-    for mut value in objects {
-        let name = format!("{} {}", value["kind"], value["metadata"]["name"]).replace('"', "");
-        let decode = |value: &Value| match Object::from_value(value.clone()) {
-            Ok(object) => Ok(Some(object)),
-            Err(DecodeError::UnknownKind { .. }) => Ok(None),
-            Err(error) => Err(format!("{}: {error}", config::text::sanitize(&name, 300))),
-        };
-        let Some(mut object) = decode(&value)? else { continue };
-        let live = cluster.object(&object.id()).cloned();
-        // An update keeps the age of the object, which decides conflicts. A new object is the newest.
-        let created = live
-            .as_ref()
-            .and_then(|live| k8s_openapi::jiff::Timestamp::from_second(live.metadata().creation_timestamp).ok());
-        value["metadata"]["creationTimestamp"] = created.map(|time| time.to_string()).into();
-        value["metadata"]["uid"] = live.as_ref().map(|live| &*live.metadata().uid).into();
-        object = decode(&value)?.unwrap_or(object);
-        if let (Object::ProxyFleet(new), Some(Object::ProxyFleet(old))) = (&object, live.as_deref()) {
-            let fleet = object.key().to_string();
-            let effect = |kind, message| Effect {
-                kind,
-                fleet: fleet.clone(),
-                host: String::new(),
-                object: object.id().to_string(),
-                message,
-                spans_namespaces: false,
-            };
-            if let Some(invalid) = translate::invalid_access_control(new) {
-                let message = format!(
-                    "{}: {}; the last good settings would stay, apart from new blockedSourceRanges",
-                    invalid.field, invalid.why
-                );
-                effects.insert(effect(EffectKind::Warning, message));
+    let mut objects = Vec::new();
+    let mut secrets = BTreeSet::new();
+    for value in values {
+        let Some(object) = decode(before, value)? else { continue };
+        let live = before.cluster().object(&object.id());
+        if let (Object::ProxyFleet(new), Some(Object::ProxyFleet(old))) = (&object, live.map(Arc::as_ref)) {
+            effects.extend(fleet_effects(&object.id(), old, new));
+            if translate::invalid_access_control(new).is_some() {
                 continue;
-            } else if new.spec != old.spec {
-                effects
-                    .insert(effect(EffectKind::Changed, format!("changed {}", changed_fields(&old.spec, &new.spec))));
-                for field in widened(&old.spec.settings, &new.spec.settings) {
-                    effects.insert(effect(EffectKind::ProtectionLost, format!("spec.settings.{field} admits more")));
-                }
             }
         }
-        if let (Object::Secret(new), Some(Object::Secret(old))) = (&object, live.as_deref()) {
-            effects.extend(keep_certificate(&mut cluster, before, old, new));
+        if object.kind() == ObjectKind::Secret {
+            secrets.insert(object.key().clone());
         }
-        cluster.apply(&Change::Put(Arc::new(object)));
+        objects.push(Arc::new(object));
     }
-    let after = translate::translate(&cluster);
-    let empty = FleetConfig::default();
-    for fleet in before.fleets.keys().chain(after.fleets.keys()).collect::<BTreeSet<_>>() {
-        let [old, new] = [before, &after].map(|translation| translation.fleets.get(fleet).unwrap_or(&empty));
-        effects
-            .extend(compare(fleet, old, new).ok_or_else(|| format!("the change to {fleet} is too large to compare"))?);
+
+    let (after, delta) = before.preview(objects, &|| guard.step()).ok_or(PreviewError::OutOfMemory)?;
+    for (fleet, change) in &delta.fleets {
+        let ids = resources_to_compare([before, &after], fleet, change, users_of);
+        let bytes = |engine: &Engine, id: &ResourceId| engine.resource_bytes(fleet, id).filter(|_| guard.step());
+        let summary = summarize(fleet, &ids, &|id| bytes(before, id), &|id| bytes(&after, id), BYTES_MAX);
+        if !guard.step() {
+            return Err(PreviewError::OutOfMemory);
+        }
+        let too_large = || PreviewError::Invalid(format!("the change to {fleet} is too large to compare"));
+        effects.extend(summary.ok_or_else(too_large)?);
     }
-    effects.extend(new_warnings(before, &after));
+
+    let kept = after.cluster().kept_certificates.iter().filter(|(key, _)| secrets.contains(*key));
+    effects.extend(kept.filter_map(|(key, why)| kept_certificate_warning(before, key, why)));
+    effects.extend(new_warnings(before, &delta));
     Ok(Diff { effects: effects.into_iter().collect() })
+}
+
+/// Decodes a manifest as the update of the live object, if there is one. Returns `None` for an unknown kind.
+fn decode(engine: &Engine, mut value: Value) -> Result<Option<Object>, PreviewError> {
+    let name = format!("{} {}", value["kind"], value["metadata"]["name"]).replace('"', "");
+    let parse = |value: Value| match Object::from_value(value) {
+        Ok(object) => Ok(Some(object)),
+        Err(DecodeError::UnknownKind { .. }) => Ok(None),
+        Err(error) => Err(PreviewError::Invalid(format!("{}: {error}", config::text::sanitize(&name, 300)))),
+    };
+    let Some(object) = parse(value.clone())? else { return Ok(None) };
+
+    // An update keeps the age of the object, which decides conflicts. A new object is the newest.
+    let live = engine.cluster().object(&object.id()).map(|live| live.metadata());
+    let created = live.and_then(|live| k8s_openapi::jiff::Timestamp::from_second(live.creation_timestamp).ok());
+    value["metadata"]["creationTimestamp"] = created.map(|time| time.to_string()).into();
+    value["metadata"]["uid"] = live.map(|live| &*live.uid).into();
+    // With the same generation, an unchanged manifest causes no work.
+    if let Some(live) = live {
+        value["metadata"]["generation"] = live.generation.into();
+    }
+    parse(value)
+}
+
+/// Describes the edit of a ProxyFleet itself.
+fn fleet_effects(id: &ObjectId, old: &ProxyFleet, new: &ProxyFleet) -> Vec<Effect> {
+    let effect = |kind, message| Effect {
+        kind,
+        fleet: id.key().to_string(),
+        host: String::new(),
+        object: id.to_string(),
+        message,
+        spans_namespaces: false,
+    };
+    if let Some(invalid) = translate::invalid_access_control(new) {
+        let message = format!(
+            "{}: {}; the last good settings would stay, apart from new blockedSourceRanges",
+            invalid.field, invalid.why
+        );
+        return vec![effect(EffectKind::Warning, message)];
+    }
+    if new.spec == old.spec {
+        return Vec::new();
+    }
+
+    let mut effects = vec![effect(EffectKind::Changed, format!("changed {}", changed_fields(&old.spec, &new.spec)))];
+    for field in widened(&old.spec.settings, &new.spec.settings) {
+        effects.push(effect(EffectKind::ProtectionLost, format!("spec.settings.{field} admits more")));
+    }
+    effects
 }
 
 /// Names the settings that let more clients claim an address or skip authentication. Routes do not show either.
@@ -94,13 +143,10 @@ fn widened(old: &ProxySettings, new: &ProxySettings) -> impl Iterator<Item = &'s
     fields.into_iter().filter_map(|(field, is_wider)| is_wider.then_some(field))
 }
 
-/// Keeps a served certificate as the engine would, and returns the warning about that.
-fn keep_certificate(cluster: &mut ClusterState, before: &Translation, old: &Secret, new: &Secret) -> Option<Effect> {
-    let key = &old.metadata.key;
+/// Returns the warning about a Secret whose served certificate would be kept.
+fn kept_certificate_warning(before: &Engine, key: &NamespacedName, why: &str) -> Option<Effect> {
     let id = ResourceId { kind: Kind::Certificate, name: config::Name::from_wire(&*key.to_string()) };
-    let (fleet, _) = before.fleets.iter().find(|(_, config)| config.resources.contains_key(&id))?;
-    cluster.keep_certificate(old, new);
-    let (_, why) = cluster.kept_certificates.iter().find(|(kept, _)| *kept == key)?;
+    let fleet = before.fleets().find(|fleet| before.resource_bytes(fleet, &id).is_some())?;
     Some(Effect {
         spans_namespaces: false,
         kind: EffectKind::Warning,
@@ -111,41 +157,57 @@ fn keep_certificate(cluster: &mut ClusterState, before: &Translation, old: &Secr
     })
 }
 
-fn compare(fleet: &FleetName, old: &FleetConfig, new: &FleetConfig) -> Option<BTreeSet<Effect>> {
-    let all = || old.resources.keys().chain(new.resources.keys());
-    let mut ids: BTreeSet<_> = all().filter(|id| old.resources.get(id) != new.resources.get(id)).cloned().collect();
-    let host_of = |id: &ResourceId| match id.kind {
-        Kind::Fragment => FragmentName::from_name(&id.name).ok().map(|name| name.domain),
-        Kind::Host => HostName::from_name(&id.name).ok().map(|name| name.domain),
-        _ => None,
-    };
-    // The other routes of a host may take over requests, and any route may use a changed policy.
-    let hosts: BTreeSet<_> = ids.iter().filter_map(host_of).collect();
-    let has_policy = ids
-        .iter()
-        .any(|id| id.kind == Kind::Policy && old.resources.contains_key(id) && new.resources.contains_key(id));
-    ids.extend(all().filter(|id| host_of(id).is_some_and(|host| has_policy || hosts.contains(&host))).cloned());
-    let bytes = |config: &FleetConfig, id: &ResourceId| config.resources.get(id).map(|resource| resource.bytes.clone());
-    summarize(fleet, &ids, &|id| bytes(old, id), &|id| bytes(new, id), BYTES_MAX)
+/// Returns the changed resources of a fleet, and the unchanged ones on which the effects depend.
+fn resources_to_compare(
+    [before, after]: [&Engine; 2],
+    fleet: &FleetName,
+    change: &FleetDelta,
+    users_of: UsersOf<'_>,
+) -> BTreeSet<ResourceId> {
+    let mut ids = BTreeSet::from_iter(change.puts.iter().map(|put| &put.id).chain(&change.removes).cloned());
+    let policies = ids.iter().filter(|id| id.kind == Kind::Policy);
+    let users = BTreeSet::from_iter(policies.flat_map(|id| users_of(fleet, id)));
+
+    // A policy of the fleet may protect its default backend, which has a route on every host.
+    if change.ended || users.iter().any(|user| user.kind() == ObjectKind::ProxyFleet) {
+        ids.extend(before.resource_ids(fleet).cloned());
+        return ids;
+    }
+
+    let of_users = users.iter().filter_map(|user| before.draft_of(user)).flat_map(|draft| &draft.resources);
+    ids.extend(of_users.filter(|(of, _)| of == fleet).map(|(_, id)| id.clone()));
+
+    // The other routes of a hostname may take over requests.
+    let mut hostnames = BTreeSet::new();
+    for id in ids.iter().filter(|id| id.kind == Kind::Fragment) {
+        let bytes = after.resource_bytes(fleet, id).or_else(|| before.resource_bytes(fleet, id));
+        let claims = bytes.and_then(|bytes| Envelope::decode(id, &bytes).ok()?.claims);
+        hostnames.extend(claims.map(|claims| claims.hostname.unwrap_or(claims.host)));
+    }
+    ids.extend(hostnames.iter().flat_map(|hostname| after.fragments_of_host(fleet, hostname)));
+    ids
 }
 
-fn new_warnings<'a>(before: &'a Translation, after: &'a Translation) -> impl Iterator<Item = Effect> {
-    after.drafts.iter().flat_map(move |(object, draft)| {
-        let is_new = move |finding: &&translate::Finding| {
-            before.drafts.get(object).is_none_or(|old| !old.findings.contains(finding))
-        };
-        draft.findings.iter().filter(|finding| finding.severity == Severity::Warning).filter(is_new).map(
-            move |finding| Effect {
-                spans_namespaces: false,
-                kind: match finding.reason.impact() {
-                    Impact::Conflict => EffectKind::Conflict,
-                    Impact::Error | Impact::Other => EffectKind::Warning,
-                },
-                fleet: draft.fleets.first().map(ToString::to_string).unwrap_or_default(),
-                host: String::new(),
-                object: object.to_string(),
-                message: format!("{}: {finding}", finding.reason),
+fn new_warnings(before: &Engine, delta: &Delta) -> Vec<Effect> {
+    let mut effects = Vec::new();
+    for (object, draft) in &delta.drafts {
+        let Some(draft) = draft else { continue };
+        let known = before.draft_of(object).map_or(&[][..], |old| &old.findings);
+        let warnings = draft.findings.iter().filter(|finding| finding.severity == Severity::Warning);
+        effects.extend(warnings.filter(|finding| !known.contains(finding)).map(|finding| Effect {
+            spans_namespaces: false,
+            kind: match finding.reason.impact() {
+                Impact::Conflict => EffectKind::Conflict,
+                Impact::Error | Impact::Other => EffectKind::Warning,
             },
-        )
-    })
+            fleet: draft.fleets.first().map(ToString::to_string).unwrap_or_default(),
+            host: String::new(),
+            object: object.to_string(),
+            message: format!("{}: {finding}", finding.reason),
+        }));
+    }
+    effects
 }
+
+#[cfg(test)]
+mod tests;

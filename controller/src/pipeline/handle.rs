@@ -8,7 +8,7 @@ use std::sync::mpsc::Sender;
 use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use translate::webhook::{Lookup, References};
-use translate::{Change, ClusterState, FleetName, HostOwner, ObjectId, OwnerTable, Translation};
+use translate::{Change, Engine, FleetName, HostOwner, ObjectId, OwnerTable};
 
 use super::safeguards::{SharedState, StoredState};
 use crate::fleets::Target;
@@ -38,6 +38,7 @@ pub(super) const CONTESTED_HOSTS_QUEUED_MAX: usize = 256;
 #[derive(Debug)]
 pub(super) enum Command {
     Rescan(oneshot::Sender<Scan>),
+    CatchUp(oneshot::Sender<Scan>),
     Confirm(oneshot::Sender<Scan>),
     Debug(DebugView, oneshot::Sender<Value>),
     Apply(Change),
@@ -45,8 +46,8 @@ pub(super) enum Command {
     OwnerTable(oneshot::Sender<OwnerTable>),
     RestoreState(Option<StoredState>, oneshot::Sender<()>),
     Promote(Option<String>, oneshot::Sender<Vec<FleetName>>),
-    Snapshot(oneshot::Sender<(ClusterState, Translation)>),
-    HostOwners(oneshot::Sender<Vec<HostOwner>>),
+    Snapshot(oneshot::Sender<Engine>),
+    HostOwners(Option<Vec<ObjectId>>, oneshot::Sender<Vec<HostOwner>>),
     ContestedHosts(ObjectId, OwnedSemaphorePermit, oneshot::Sender<BTreeSet<String>>),
     LookUp(Box<References>, OwnedSemaphorePermit, oneshot::Sender<Option<Lookup>>),
 }
@@ -99,8 +100,13 @@ impl WorkerHandle {
         self.request(|reply| Command::Promote(fleet, reply)).await
     }
 
-    /// Returns copies of the cluster state and its translation. They share their objects and bodies.
-    pub(crate) async fn snapshot(&self) -> Result<(ClusterState, Translation), Stopped> {
+    /// Waits until the changes that have arrived are published. Unlike a rescan, it lists nothing at an API server.
+    pub(crate) async fn catch_up(&self) -> Result<Scan, Stopped> {
+        self.request(Command::CatchUp).await
+    }
+
+    /// Returns a copy of the engine, which shares its memory with the original.
+    pub(crate) async fn snapshot(&self) -> Result<Engine, Stopped> {
         self.request(Command::Snapshot).await
     }
 
@@ -113,8 +119,9 @@ impl WorkerHandle {
         self.owner_table_version.clone()
     }
 
-    pub(crate) async fn host_owners(&self) -> Result<Vec<HostOwner>, Stopped> {
-        self.request(Command::HostOwners).await
+    /// Lists the hosts that some objects claim, or all hosts.
+    pub(crate) async fn host_owners(&self, objects: Option<Vec<ObjectId>>) -> Result<Vec<HostOwner>, Stopped> {
+        self.request(|reply| Command::HostOwners(objects, reply)).await
     }
 
     /// See [`translate::Engine::contested_hosts`]. Returns `None` if too many such commands are queued.

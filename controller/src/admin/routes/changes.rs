@@ -5,11 +5,14 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
+use config::ResourceId;
 use http::{StatusCode, Uri};
 use status::ChangeRecord;
+use translate::{Engine, FleetName};
 
 use super::{Api, blocking, failure, json, limit, parameter};
-use crate::changes::preview::preview;
+use crate::changes::memory_guard::MemoryGuard;
+use crate::changes::preview::{PreviewError, preview};
 use crate::pipeline::Stopped;
 use crate::report::history::Query;
 
@@ -55,26 +58,29 @@ pub(super) async fn diff(State(api): State<Api>, body: Body) -> Result<Response,
         return Ok(response);
     }
     let permit = Arc::clone(&api.previews).acquire_owned().await.map_err(|_| Stopped)?;
-    // A second translation needs at most as much memory as the first, and must not end the leader.
-    if process::usage::resident_bytes()
-        .zip(process::usage::memory_limit())
-        .is_some_and(|(used, limit)| used.unsigned_abs() > limit / 2)
-    {
-        let message = "the controller uses more than half of its memory limit; raise the limit to use diff";
-        return Ok(failure(StatusCode::INSUFFICIENT_STORAGE, message));
-    }
-    api.worker.rescan().await?;
-    let (cluster, translation) = api.worker.snapshot().await?;
+    api.worker.catch_up().await?;
+    let engine = api.worker.snapshot().await?;
     Ok(blocking(move || {
         let _permit = permit;
-        // The error text could quote a Secret.
-        let Ok(objects) = serde_json::from_slice(&body) else {
-            return failure(StatusCode::BAD_REQUEST, "expected a JSON list of Kubernetes objects");
-        };
-        match preview(cluster, &translation, objects) {
-            Ok(diff) => json(StatusCode::OK, &diff),
-            Err(why) => failure(StatusCode::UNPROCESSABLE_ENTITY, why),
-        }
+        let guard = MemoryGuard::new(process::usage::memory_limit());
+        respond_to_diff(&api, engine, body.into(), &guard)
     })
     .await)
+}
+
+/// Takes the engine and the body by value, so that both are freed before the guard returns free memory.
+fn respond_to_diff(api: &Api, engine: Engine, body: Vec<u8>, guard: &MemoryGuard) -> Response {
+    // The error text could quote a Secret.
+    let Ok(objects) = serde_json::from_slice(&body) else {
+        return failure(StatusCode::BAD_REQUEST, "expected a JSON list of Kubernetes objects");
+    };
+
+    let users_of = |fleet: &FleetName, id: &ResourceId| {
+        api.status.report.read(|report| Vec::from_iter(report.objects().users_of(fleet, &id.to_string()).cloned()))
+    };
+    match preview(&engine, objects, &users_of, guard) {
+        Ok(diff) => json(StatusCode::OK, &diff),
+        Err(error @ PreviewError::Invalid(_)) => failure(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()),
+        Err(error @ PreviewError::OutOfMemory) => failure(StatusCode::INSUFFICIENT_STORAGE, error.to_string()),
+    }
 }

@@ -10,12 +10,16 @@ use super::Worker;
 use crate::pipeline::fair_queue::FoundBy;
 use crate::pipeline::handle::{Command, DebugView};
 use crate::pipeline::safeguards::StoredState;
-use crate::source::Seen;
+use crate::source::{Seen, Source};
 
 impl Worker {
     pub(super) fn handle(&mut self, command: Command) {
         match command {
             Command::Rescan(reply) => self.rescans.request(reply),
+            Command::CatchUp(reply) => match self.source {
+                Source::Directory(..) => self.rescans.request(reply),
+                Source::Cluster(_) => self.rescans.wait_for_backlog(&self.pending.backlog, reply),
+            },
             Command::Apply(change) => self.pending.internal.push(change),
             Command::RestoreOwnerTable(table, reply) => {
                 self.restore_owner_table(&table);
@@ -31,10 +35,9 @@ impl Worker {
                 self.publish(Vec::new(), Seen::at(Instant::now()));
                 drop(reply.send(promoted));
             }
-            Command::Snapshot(reply) => {
-                drop(reply.send((self.translator.cluster().clone(), self.translator.engine().translation())));
-            }
-            Command::HostOwners(reply) => drop(reply.send(self.translator.engine().hosts())),
+            Command::Snapshot(reply) => drop(reply.send(self.translator.engine().clone())),
+            Command::HostOwners(None, reply) => drop(reply.send(self.translator.engine().hosts())),
+            Command::HostOwners(Some(objects), reply) => drop(reply.send(self.translator.engine().hosts_of(&objects))),
             Command::ContestedHosts(id, _permit, reply) => {
                 drop(reply.send(self.translator.engine().contested_hosts(&id)));
             }

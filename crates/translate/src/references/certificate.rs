@@ -194,7 +194,7 @@ pub(crate) fn secret_of(certificate: &CertificateName) -> NamespacedName {
 
 impl crate::cluster::ClusterState {
     /// Keeps the certificate of a Secret that is being served if `new` is invalid, and otherwise stops keeping it.
-    pub fn keep_certificate(&mut self, old: &Secret, new: &Secret) {
+    pub(crate) fn keep_certificate(&mut self, old: &Secret, new: &Secret) {
         let key = &old.metadata.key;
         if new.metadata.uid == old.metadata.uid
             && new.dropped_bytes.is_none()
