@@ -17,6 +17,8 @@ const ADMINISTRATOR_SCOPES_MAX: usize = 64;
 /// Half of the concurrent requests that the tenant API allows a namespace.
 const NAMESPACE_STREAMS_MAX: usize = 8;
 const TENANT_STREAMS_MAX: usize = 64;
+/// How many queued streams start in one round. Among 64 streams, a turn then lasts at least 8 s.
+const STARTS_PER_ROUND: usize = 8;
 const ADMINISTRATOR_STREAMS_MAX: usize = 32;
 /// How long a watch outlives its last stream, so that the client can resume it.
 const LINGER: Duration = Duration::from_secs(5);
@@ -37,7 +39,10 @@ pub(crate) enum Refusal {
     TooManyScopes(usize),
     #[error("the limit of {0} concurrent `tail` and `top` commands is reached; end one of them")]
     TooManyStreams(usize),
-    #[error("all tenants together run {TENANT_STREAMS_MAX} `tail` and `top` commands; end one, or try again later")]
+    #[error(
+        "all tenants together run {TENANT_STREAMS_MAX} `tail` and `top` commands, so each namespace gets only one; \
+         end the other one"
+    )]
     TooManyTenantStreams,
     #[error("this controller replica is no longer the leader")]
     NotLeading,
@@ -74,6 +79,17 @@ struct Stream {
 }
 
 impl Stream {
+    fn open(account: Account, watch: Arc<Watch>, after: Option<&str>) -> (Stream, Subscription) {
+        let ended = CancellationToken::new();
+        let subscription = watch.subscribe(after, ended.clone());
+        (Stream { account, watch, ended: ended.drop_guard(), ended_at: None }, subscription)
+    }
+
+    /// Returns whether the stream is open, or its client may still resume it.
+    fn is_kept(&mut self, now: Instant) -> bool {
+        self.is_open() || now < *self.ended_at.get_or_insert(now) + LINGER
+    }
+
     fn is_open(&self) -> bool {
         !self.ended.token().is_cancelled()
     }
@@ -89,11 +105,13 @@ pub(super) struct Callers {
     requests: BTreeMap<Option<Scope>, (Account, Reply)>,
     /// Oldest first.
     streams: Vec<Stream>,
+    /// The streams that wait for their turn, oldest first. Each is the only one of its namespace.
+    queue: Vec<Stream>,
 }
 
 impl Callers {
     pub(super) fn is_empty(&self) -> bool {
-        self.requests.is_empty() && self.streams.is_empty()
+        self.requests.is_empty() && self.streams.is_empty() && self.queue.is_empty()
     }
 
     /// Requests the failures of `scope` from the next round, or the objects that fail most.
@@ -118,6 +136,8 @@ impl Callers {
     }
 
     /// Opens a stream of the watch with this scope and subject, which is started unless it runs.
+    ///
+    /// If tenants hold all their streams, the first stream of a namespace is queued, and has no frame until its turn.
     pub(super) fn subscribe(
         &mut self,
         account: Account,
@@ -131,38 +151,80 @@ impl Callers {
 
         // The new stream replaces the one that it resumes.
         self.streams.retain(|old| old.is_open() || old.account != account || !Arc::ptr_eq(&old.watch, &watch));
-        self.make_room(&account)?;
+        if !self.make_room(&account)? {
+            // A new watch tells the client of the gap.
+            let watch = Arc::new(Watch::new(watch.query.scope.clone(), watch.query.subject.clone()));
+            let (stream, subscription) = Stream::open(account, watch, after);
+            self.enqueue(stream)?;
+            return Ok(subscription);
+        }
 
-        let ended = CancellationToken::new();
-        let subscription = watch.subscribe(after, ended.clone());
-        self.streams.push(Stream { account, watch, ended: ended.drop_guard(), ended_at: None });
+        let (stream, subscription) = Stream::open(account, watch, after);
+        self.streams.push(stream);
         Ok(subscription)
     }
 
-    fn make_room(&mut self, account: &Account) -> Result<(), Refusal> {
+    /// Returns whether another stream of the account can start at once, possibly in place of an ended one.
+    fn make_room(&mut self, account: &Account) -> Result<bool, Refusal> {
         let is_tenant = *account != Account::Administrators;
         let limit = if is_tenant { NAMESPACE_STREAMS_MAX } else { ADMINISTRATOR_STREAMS_MAX };
-        let own = self.count(account);
-        if own >= limit {
+        if self.count(account) >= limit {
             let ended = self.streams.iter().position(|stream| stream.account == *account && !stream.is_open());
             self.streams.remove(ended.ok_or(Refusal::TooManyStreams(limit))?);
-            return Ok(());
+            return Ok(true);
+        }
+        if !is_tenant {
+            return Ok(true);
         }
 
+        // Otherwise a namespace could keep its stream the youngest by reconnecting, and so never give up its turn.
+        if !self.queue.is_empty() {
+            return Ok(false);
+        }
+        if let Some(index) = self.next_to_replace() {
+            if self.streams[index].is_open() {
+                return Ok(false);
+            }
+            self.streams.remove(index);
+        }
+        Ok(true)
+    }
+
+    /// Returns the index of an ended stream of a tenant, or else that of the oldest stream of the namespace that has the
+    /// most. Returns `None` if there is room for another.
+    fn next_to_replace(&self) -> Option<usize> {
         let tenants = || self.streams.iter().enumerate().filter(|(_, stream)| stream.is_of_tenant());
-        if !is_tenant || tenants().count() < TENANT_STREAMS_MAX {
-            return Ok(());
+        if tenants().count() < TENANT_STREAMS_MAX {
+            return None;
+        }
+        let (index, _) =
+            tenants().min_by_key(|(_, stream)| (stream.is_open(), Reverse(self.count(&stream.account))))?;
+        Some(index)
+    }
+
+    /// A client that has timed out and asks again keeps its place.
+    fn enqueue(&mut self, stream: Stream) -> Result<(), Refusal> {
+        let mut own = self.streams.iter().chain(&self.queue).filter(|other| other.account == stream.account);
+        if own.any(Stream::is_open) {
+            return Err(Refusal::TooManyTenantStreams);
         }
 
-        // A namespace keeps its only stream, because its client would resume at once and end that of the next.
-        let mut replaced = tenants().find(|(_, stream)| !stream.is_open());
-        if replaced.is_none() && own == 0 {
-            let spare = tenants().filter(|(_, stream)| self.count(&stream.account) > 1);
-            replaced = spare.min_by_key(|(_, stream)| Reverse(self.count(&stream.account)));
+        match self.queue.iter_mut().find(|other| other.account == stream.account) {
+            Some(ended) => *ended = stream,
+            None => self.queue.push(stream),
         }
-        let (index, _) = replaced.ok_or(Refusal::TooManyTenantStreams)?;
-        self.streams.remove(index);
         Ok(())
+    }
+
+    /// The client of a replaced stream reconnects, and so joins the end of the queue.
+    fn start_queued(&mut self) {
+        let next: Vec<_> = self.queue.extract_if(.., |stream| stream.is_open()).take(STARTS_PER_ROUND).collect();
+        for stream in next {
+            if let Some(index) = self.next_to_replace() {
+                self.streams.remove(index);
+            }
+            self.streams.push(stream);
+        }
     }
 
     fn count(&self, account: &Account) -> usize {
@@ -171,7 +233,9 @@ impl Callers {
 
     /// Returns each view of the next round once, and ends the watches that nobody has resumed.
     pub(super) fn take_demands(&mut self, now: Instant) -> Vec<(Account, Demand)> {
-        self.streams.retain_mut(|stream| stream.is_open() || now < *stream.ended_at.get_or_insert(now) + LINGER);
+        self.streams.retain_mut(|stream| stream.is_kept(now));
+        self.queue.retain_mut(|stream| stream.is_kept(now));
+        self.start_queued();
 
         let mut demands = Vec::new();
         for (scope, (account, reply)) in std::mem::take(&mut self.requests) {

@@ -368,32 +368,101 @@ fn an_account_at_its_limit_of_streams_gets_another_when_one_ends() {
     }
 }
 
-#[test]
-fn tenants_that_hold_all_streams_lock_out_neither_a_namespace_nor_the_administrators() {
-    let mut callers = Callers::default();
-    let mut open = |account: Account| callers.subscribe(account, scope("any", &[]), tail(), None);
-    let mut streams: Vec<_> = (0..64).map(|at| open(tenant(at / 8)).unwrap()).collect();
+/// Opens a stream of a namespace's own requests.
+fn open_own(callers: &mut Callers, namespace: impl ToString, after: Option<&str>) -> Result<Subscription, Refusal> {
+    let namespace = namespace.to_string();
+    callers.subscribe(tenant(&namespace), scope(&namespace, &[]), tail(), after)
+}
 
-    let _admitted = [open(ADMIN).unwrap(), open(tenant("late")).unwrap()];
-    assert_eq!(open(tenant("late")).err(), Some(Refusal::TooManyTenantStreams));
-    let has_ended = streams.iter_mut().map(|stream| stream.next().now_or_never() == Some(None));
-    assert_eq!(Vec::from_iter(has_ended), Vec::from_iter((0..64).map(|at| at == 0)));
+/// Starts a round, and returns the namespaces whose watches the proxies get.
+fn watched(callers: &mut Callers, now: Instant) -> Vec<String> {
+    let mut namespaces = Vec::new();
+    for (_, demand) in callers.take_demands(now) {
+        let Demand::Watch(watch) = demand else { continue };
+        watch.set_coverage(Coverage::default());
+        namespaces.push(watch.query.scope.namespace.clone());
+    }
+    namespaces
+}
 
-    streams.pop();
-    assert!(open(tenant("late")).is_ok());
+/// Discards the frames that are ready.
+fn has_ended(stream: &mut Subscription) -> bool {
+    ready_frames(stream);
+    stream.next().now_or_never() == Some(None)
 }
 
 #[test]
-fn the_only_stream_of_a_namespace_is_not_ended_for_another() {
+fn tenants_keep_all_their_streams_up_to_the_limit() {
     let mut callers = Callers::default();
-    let mut open = |account: Account| callers.subscribe(account, scope("any", &[]), tail(), None);
-    let mut streams: Vec<_> = (0..64).map(|at| open(tenant(at)).unwrap()).collect();
-
-    assert_eq!(open(tenant("late")).err(), Some(Refusal::TooManyTenantStreams));
-    assert!(streams.iter_mut().all(|stream| stream.next().now_or_never().is_none()));
+    let mut streams: Vec<_> = (0..64).map(|at| open_own(&mut callers, at, None).unwrap()).collect();
+    assert_eq!(watched(&mut callers, Instant::now()).len(), 64);
+    assert!(!streams.iter_mut().any(has_ended));
 
     streams.pop();
-    assert!(open(tenant("late")).is_ok());
+    let _late = open_own(&mut callers, "late", None).unwrap();
+    assert_eq!(watched(&mut callers, Instant::now()).len(), 64);
+    assert!(!streams.iter_mut().any(has_ended), "the ended stream makes room");
+}
+
+#[test]
+fn tenants_that_hold_all_streams_lock_out_neither_a_namespace_nor_the_administrators() {
+    let mut callers = Callers::default();
+    let mut streams: Vec<_> = (0..64).map(|at| open_own(&mut callers, at.min(60), None).unwrap()).collect();
+
+    let _administrator = callers.subscribe(ADMIN, scope("any", &[]), tail(), None).unwrap();
+    let _late = open_own(&mut callers, "late", None).unwrap();
+    assert_eq!(open_own(&mut callers, "late", None).err(), Some(Refusal::TooManyTenantStreams));
+    assert!(watched(&mut callers, Instant::now()).ends_with(&["any", "late"].map(str::to_owned)));
+    let ended = Vec::from_iter(streams.iter_mut().map(has_ended));
+    assert_eq!(ended, Vec::from_iter((0..64).map(|at| at == 60)), "the namespace with the most streams loses one");
+    assert_eq!(open_own(&mut callers, "late", None).err(), Some(Refusal::TooManyTenantStreams));
+
+    streams.pop();
+    assert!(open_own(&mut callers, "late", None).is_ok());
+}
+
+#[test]
+fn more_namespaces_than_streams_take_turns_even_if_some_keep_reconnecting() {
+    for (count, reconnecting) in [(65, 0), (100, 0), (144, 0), (144, 40)] {
+        let mut callers = Callers::default();
+        let start = Instant::now();
+        let mut streams: Vec<_> = (0..count).map(|at| open_own(&mut callers, at, None).ok()).collect();
+        let mut histories = vec![String::new(); count];
+        for round in 0..70 {
+            let running = watched(&mut callers, start + round * SECOND);
+            assert!(running.len() <= 64);
+            for (at, stream) in streams.iter_mut().enumerate() {
+                histories[at].push(if running.contains(&at.to_string()) { 'x' } else { ' ' });
+                if at < reconnecting || has_ended(stream.as_mut().unwrap()) {
+                    *stream = None;
+                    *stream = open_own(&mut callers, at, None).ok();
+                }
+            }
+        }
+
+        for history in &histories[reconnecting..] {
+            let longest_wait = history.split('x').map(str::len).max().unwrap();
+            assert!(longest_wait <= (count - if reconnecting > 0 { 0 } else { 64 }).div_ceil(8), "{count}: {history}");
+            let turns: Vec<_> = history.split_whitespace().collect();
+            assert!(turns.iter().skip(1).rev().skip(1).all(|turn| turn.len() >= 8), "{count}: {history}");
+        }
+    }
+}
+
+#[test]
+fn a_queued_namespace_keeps_its_place_while_it_reconnects_and_is_told_of_the_gap() {
+    let mut callers = Callers::default();
+    let now = Instant::now();
+    let _running: Vec<_> = (0..64).map(|at| open_own(&mut callers, at, None).unwrap()).collect();
+    drop(open_own(&mut callers, "first", None));
+    drop(open_own(&mut callers, "gone", None));
+    let _queued: Vec<_> = (64..84).map(|at| open_own(&mut callers, at, None).unwrap()).collect();
+    assert!(!watched(&mut callers, now).contains(&"first".to_owned()), "nothing is ended for a client that has left");
+
+    let mut first = open_own(&mut callers, "first", Some("1-1")).unwrap();
+    assert!(ready_frames(&mut first).is_empty());
+    assert!(watched(&mut callers, now + SECOND).contains(&"first".to_owned()));
+    assert!(ready_frames(&mut first)[0].gap);
 }
 
 #[test]
