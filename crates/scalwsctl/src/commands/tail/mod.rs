@@ -15,18 +15,13 @@ use crate::cli::TailArguments;
 use crate::cli::reference::Scope;
 use crate::client::{ClientError, Controller, Target, Watch};
 use crate::exit_code::{FAILED, SUCCESS, USAGE};
-use crate::output::{Paint, print_error, print_note, sanitize, traffic};
+use crate::output::{Paint, print_note, sanitize, traffic};
 use notices::Notices;
 
 pub(super) async fn run(target: &Target, arguments: &TailArguments) -> Result<u8> {
-    let scope =
-        match Scope::with_requests(&arguments.object, arguments.namespace.as_deref(), target.default_namespace()) {
-            Ok(scope) => scope,
-            Err(error) => {
-                print_error(&error);
-                return Ok(USAGE);
-            }
-        };
+    let Some(scope) = super::watch::scope(&arguments.object, arguments.namespace.as_deref(), target) else {
+        return Ok(USAGE);
+    };
     let subject = Subject::Requests(arguments.filter.to_filter());
     let controller = Controller::announced(target.clone());
     let Some((watch, first)) = super::watch::start(controller, &scope, subject).await? else { return Ok(FAILED) };

@@ -16,7 +16,7 @@ use crate::cli::reference::Scope;
 use crate::cli::{Format, TopArguments};
 use crate::client::{ClientError, Controller, Target, Watch, with_timeout};
 use crate::exit_code::{FAILED, SUCCESS, USAGE};
-use crate::output::{format_duration, print_error, print_note, show};
+use crate::output::{format_duration, print_note, show};
 use backends::Backends;
 use rates::Window;
 use screen::Screen;
@@ -31,14 +31,9 @@ pub(super) async fn run(target: &Target, arguments: &TopArguments) -> Result<u8>
         show_agents(target).await?;
         return Ok(SUCCESS);
     }
-    let scope =
-        match Scope::with_requests(&arguments.object, arguments.namespace.as_deref(), target.default_namespace()) {
-            Ok(scope) => scope,
-            Err(error) => {
-                print_error(&error);
-                return Ok(USAGE);
-            }
-        };
+    let Some(scope) = super::watch::scope(&arguments.object, arguments.namespace.as_deref(), target) else {
+        return Ok(USAGE);
+    };
 
     // The first frame is empty.
     let controller = Controller::at(target.clone());
