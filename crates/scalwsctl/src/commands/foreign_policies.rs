@@ -37,10 +37,13 @@ const POMERIUM_PREFIX: &str = "ingress.pomerium.io";
 /// The maximum number of targets that one message names.
 const MAX_TARGETS: usize = 3;
 
+/// The kind, namespace and name of an object.
+type Key<'a> = (ObjectKind, &'a str, &'a str);
+
 /// The objects that we serve.
 pub(super) struct Served<'a> {
-    /// The manifests by kind, namespace and name. A manifest is null if only a reference to the object is known.
-    objects: BTreeMap<(ObjectKind, &'a str, &'a str), &'a Value>,
+    /// A manifest is null if only a reference to the object is known.
+    objects: BTreeMap<Key<'a>, &'a Value>,
     /// The annotation prefixes that the fleets read on an Ingress.
     prefixes: BTreeSet<String>,
 }
@@ -89,7 +92,7 @@ impl<'a> Served<'a> {
         let mut unknown = Vec::new();
         for target in targets(policy) {
             let Some(kind) = target_kind(target) else { continue };
-            let is_known = self.objects.iter().any(|(key, manifest)| selects(target, home, *key, manifest));
+            let is_known = !self.selected(target, home).is_empty();
             if !is_known && (kind.is_route() || kind.is_parent() || kind == ObjectKind::Ingress) {
                 unknown.push(format!("{kind} {}", sanitize(target["name"].as_str().unwrap_or("by label"), 253)));
             }
@@ -118,27 +121,66 @@ impl<'a> Served<'a> {
         // A policy without a namespace is cluster-scoped, or gets its namespace when it is applied.
         let home = policy["metadata"]["namespace"].as_str();
         let targets = targets(policy);
-        let mut reached = Vec::new();
-        for (&(kind, namespace, name), manifest) in &self.objects {
-            let applies = if targets.is_empty() {
-                let is_in_scope = home.is_none_or(|home| home == namespace || home == ISTIO_ROOT);
-                kind == ObjectKind::Gateway && is_in_scope && selects_pods(policy, name, manifest)
-            } else {
-                targets.iter().any(|target| selects(target, home, (kind, namespace, name), manifest))
-            };
-            if applies {
-                reached.push(format!("{kind}/{namespace}/{name}").replace("//", "/"));
-            }
+        let mut reached: BTreeSet<_> = targets.iter().flat_map(|target| self.selected(target, home)).collect();
+        if targets.is_empty() {
+            let gateways = self.objects_of(ObjectKind::Gateway, home.filter(|home| *home != ISTIO_ROOT), None);
+            let selected = gateways.filter(|((.., name), manifest)| selects_pods(policy, name, manifest));
+            reached.extend(selected.map(|(key, _)| key));
         }
+
         let more = match reached.len() {
             0 => return None,
             1..=MAX_TARGETS => String::new(),
             all => format!(" and {} more", all - MAX_TARGETS),
         };
-        reached.truncate(MAX_TARGETS);
+        let describe = |(kind, namespace, name): &Key<'_>| format!("{kind}/{namespace}/{name}").replace("//", "/");
+        let named: Vec<_> = reached.iter().take(MAX_TARGETS).map(describe).collect();
         let group = sanitize(group_of(text(&policy["apiVersion"])), 253);
-        Some(format!("ScalWS serves {}{more} without this policy of {group}", reached.join(", ")))
+        Some(format!("ScalWS serves {}{more} without this policy of {group}", named.join(", ")))
     }
+
+    /// Returns the objects that a reference or selector of a policy in the namespace `home` matches. ReferenceGrants and
+    /// namespace selectors are assumed to allow it.
+    fn selected<'b>(&'b self, target: &'b Value, home: Option<&'b str>) -> Vec<Key<'b>> {
+        let Some(kind) = target_kind(target) else { return Vec::new() };
+        let mut namespace = target["namespace"].as_str().filter(|it| !it.is_empty()).or(home);
+        if !kind.is_namespaced() || !matches!(text(&target["namespaces"]["from"]), "" | "Same") {
+            namespace = None;
+        }
+
+        // An invalid selector matches everything.
+        let selector = LabelSelector::deserialize(target).unwrap_or_default();
+        let named = self.objects_of(kind, namespace, target["name"].as_str());
+        named.filter(|(_, manifest)| has_labels(&selector, manifest)).map(|(key, _)| key).collect()
+    }
+
+    /// Returns the objects of a kind. `None` stands for any namespace or name.
+    fn objects_of<'b>(
+        &'b self,
+        kind: ObjectKind,
+        namespace: Option<&'b str>,
+        name: Option<&'b str>,
+    ) -> impl Iterator<Item = (Key<'b>, &'b Value)> {
+        let objects: &BTreeMap<Key<'b>, &Value> = &self.objects;
+        let first = (kind, namespace.unwrap_or_default(), namespace.and(name).unwrap_or_default());
+        let has_name = move |key: &Key<'_>| name.is_none_or(|name| name == key.2);
+        let is_in_range = move |key: &Key<'_>| key.0 == kind && namespace.is_none_or(|it| it == key.1 && has_name(key));
+
+        let range = objects.range(first..).map(|(key, manifest)| (*key, *manifest));
+        range.take_while(move |(key, _)| is_in_range(key)).filter(move |(key, _)| has_name(key))
+    }
+}
+
+/// Removes what [`Served`] does not read from an object of a kind that we implement, which is most of its memory.
+pub(super) fn trimmed(mut object: Value) -> Value {
+    let needs_spec = matches!(key_of(&object), Some((ObjectKind::Gateway | ObjectKind::ProxyFleet, ..)));
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|field, _| field != "status" && (field != "spec" || needs_spec));
+    }
+    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+        metadata.retain(|field, _| matches!(field.as_str(), "namespace" | "name" | "labels" | "annotations"));
+    }
+    object
 }
 
 fn is_acknowledged(object: &Value) -> bool {
@@ -178,7 +220,7 @@ pub(super) fn reference(object: &Value) -> String {
 }
 
 /// Returns the kind, namespace and name of an object whose kind we implement.
-fn key_of(object: &Value) -> Option<(ObjectKind, &str, &str)> {
+fn key_of(object: &Value) -> Option<Key<'_>> {
     let kind = implemented_kind(group_of(text(&object["apiVersion"])), text(&object["kind"]))?;
     let namespace = object["metadata"]["namespace"].as_str().filter(|it| !it.is_empty()).unwrap_or("default");
     Some((kind, if kind.is_namespaced() { namespace } else { "" }, text(&object["metadata"]["name"])))
@@ -187,19 +229,6 @@ fn key_of(object: &Value) -> Option<(ObjectKind, &str, &str)> {
 fn targets(policy: &Value) -> Vec<&Value> {
     let fields = TARGET_FIELDS.iter().map(|field| &policy["spec"][field]);
     fields.flat_map(|field| if field.is_object() { std::slice::from_ref(field) } else { list(field) }).collect()
-}
-
-/// Returns whether a reference or selector of a policy in the namespace `home` matches an object. ReferenceGrants and
-/// namespace selectors are assumed to allow it.
-fn selects(target: &Value, home: Option<&str>, key: (ObjectKind, &str, &str), manifest: &Value) -> bool {
-    let (kind, namespace, name) = key;
-    let is_in_scope = !kind.is_namespaced()
-        || !matches!(text(&target["namespaces"]["from"]), "" | "Same")
-        || target["namespace"].as_str().filter(|it| !it.is_empty()).or(home).is_none_or(|it| it == namespace);
-    target_kind(target) == Some(kind)
-        && is_in_scope
-        && target["name"].as_str().is_none_or(|it| it == name)
-        && has_labels(target, |key| manifest["metadata"]["labels"][key].as_str())
 }
 
 /// Returns whether an Istio policy selects the pods of a Gateway, which get its labels and its name.
@@ -214,9 +243,9 @@ fn selects_pods(policy: &Value, name: &str, gateway: &Value) -> bool {
     })
 }
 
-/// Evaluates `matchLabels` and `matchExpressions`. An invalid selector matches everything.
-fn has_labels<'a>(selector: &Value, label: impl Fn(&str) -> Option<&'a str>) -> bool {
-    let selector = LabelSelector::deserialize(selector).unwrap_or_default();
+/// Evaluates `matchLabels` and `matchExpressions`.
+fn has_labels(selector: &LabelSelector, manifest: &Value) -> bool {
+    let label = |key: &str| manifest["metadata"]["labels"][key].as_str();
     let holds = |LabelRequirement { key, operator, values }: &LabelRequirement| {
         let is_listed = values.iter().any(|value| label(key) == Some(value));
         match operator.as_str() {

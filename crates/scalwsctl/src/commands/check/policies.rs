@@ -10,12 +10,11 @@ use translate::ObjectKind;
 
 use crate::client::cluster::{Cluster, list, text};
 use crate::client::{ClientError, Controller, with_timeout};
-use crate::commands::foreign_policies::{Served, implemented_kind, is_policy, is_target, reference};
+use crate::commands::foreign_policies::{Served, implemented_kind, is_policy, is_target, reference, trimmed};
 use crate::repository::group_of;
 
 /// The number of kinds that are listed at once.
 const CONCURRENCY: usize = 8;
-const PAGE_SIZE: usize = 500;
 
 /// The result of the search.
 #[derive(Default)]
@@ -111,22 +110,17 @@ fn root(api_version: &str) -> String {
 
 /// Lists a kind in all namespaces. Of a foreign kind, only policies are kept.
 async fn objects(cluster: &Cluster, resource: &Resource) -> Result<Vec<Value>, ClientError> {
-    let path = format!("{}/{}?limit={PAGE_SIZE}", root(&resource.api_version), resource.plural);
     let mut objects = Vec::new();
-    let mut token = String::new();
-    loop {
-        let page = cluster.get(&format!("{path}&continue={token}")).await?;
-        for mut object in list(&page["items"]).iter().filter(|item| item.is_object()).cloned() {
-            // The items of a built-in kind lack these.
-            object["apiVersion"] = resource.api_version.as_str().into();
-            object["kind"] = resource.kind.as_str().into();
-            if !resource.is_foreign || is_policy(&object) {
-                objects.push(object);
-            }
+    let keep = |mut object: Value| {
+        // A CRD may give its lists any kind, so that of the page does not tell that of its items.
+        object["apiVersion"] = resource.api_version.as_str().into();
+        object["kind"] = resource.kind.as_str().into();
+        if !resource.is_foreign {
+            objects.push(trimmed(object));
+        } else if is_policy(&object) {
+            objects.push(object);
         }
-        token = form_urlencoded::byte_serialize(text(&page["metadata"]["continue"]).as_bytes()).collect();
-        if token.is_empty() {
-            return Ok(objects);
-        }
-    }
+    };
+    cluster.for_each(&format!("{}/{}?", root(&resource.api_version), resource.plural), keep).await?;
+    Ok(objects)
 }
