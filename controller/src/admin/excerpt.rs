@@ -8,7 +8,7 @@ use config::{
 };
 use push::grpc::SharedFleet;
 use status::Excerpt;
-use translate::FleetName;
+use translate::{FleetName, route_fragment_hostname};
 
 use super::redact::redact;
 use super::restrict;
@@ -100,7 +100,7 @@ impl StatusView {
         Ok(Some(excerpt))
     }
 
-    /// Returns every listener, its most specific matching host and the fragments that this host may have.
+    /// Returns every listener, its most specific matching host and the fragments that this host may have for the name.
     fn roots(
         &self,
         name: &FleetName,
@@ -118,23 +118,19 @@ impl StatusView {
             };
             let is_there = |domain: &&Domain| fleet.with(|fleet| fleet.body(&convert::key(&host(domain))).is_some());
             let users = |domain: &Domain| {
-                self.report.read(|report| {
-                    let users = report.objects().users_of(name, &host(domain).to_string());
-                    let visible = users.filter(|user| tenant.is_none_or(|tenant| *user.key().namespace == *tenant));
-                    visible.cloned().collect::<Vec<_>>()
-                })
+                let host = HostName { listener, domain: domain.clone() };
+                self.report.read(|report| report.objects().users_of_name(name, &host, domains, tenant))
             };
-            let mut hosts = domains.iter().filter(is_there).map(|domain| (domain, users(domain)));
-            let Some((domain, users)) = hosts.find(|(_, users)| tenant.is_none() || !users.is_empty()) else {
-                continue;
-            };
+            let mut hosts = domains.iter().filter(is_there);
+            let Some((domain, users)) = hosts.find_map(|domain| Some((domain, users(domain)?))) else { continue };
             for user in users {
                 // A route has a fragment per hostname, and an Ingress one per host.
                 let draft = self.report.read(|report| report.objects().drafts().get(&user).cloned());
                 let own = draft.iter().filter(|it| it.gateway.is_some()).flat_map(|draft| &draft.resources);
                 let is_covering = |id: &&ResourceId| {
                     let fragment = (id.kind == Kind::Fragment).then(|| FragmentName::from_name(&id.name).ok());
-                    fragment.flatten().is_some_and(|fragment| domains.contains(&fragment.domain))
+                    let Some(fragment) = fragment.flatten() else { return false };
+                    domains.iter().any(|domain| domain.as_str() == route_fragment_hostname(&fragment))
                 };
                 roots.extend(own.filter(|(fleet, _)| fleet == name).map(|(_, id)| id).filter(is_covering).cloned());
                 // The fragment of an ACME solver on a listener has the name as its variant.

@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use status::{
     Event, Excerpts, Failure, Overview, OwnerStatus, Paused, READYZ_PAUSED_PREFIX, WaitRequest, WaitResponse,
 };
+use tower_http::compression::CompressionLayer;
 use translate::{HostOwner, NamespacedName, ObjectId, ObjectKind};
 
 use super::access::Access;
@@ -64,7 +65,7 @@ pub struct Api {
     pub page: bool,
     /// The `holderIdentity` of this process, which followers probe for.
     pub identity: String,
-    /// One permit for `POST /v1/diff`, which translates the whole cluster.
+    /// One permit for `POST /v1/diff`, which may translate the whole cluster.
     pub previews: Arc<tokio::sync::Semaphore>,
 }
 
@@ -75,8 +76,8 @@ pub(super) fn router(api: Api, access: Access) -> Router {
         .route("/healthz", get("ok\n"))
         .route("/readyz", get(ready))
         .route("/identity", get(api.identity.clone()))
-        .route("/metrics", get(metrics))
-        .route("/v1/status", get(|State(api): State<Api>| blocking(move || json(StatusCode::OK, &api.status))))
+        .route("/metrics", get(metrics).layer(CompressionLayer::new()))
+        .route("/v1/status", get(document))
         .route("/v1/overview", get(overview))
         .route(OBJECTS, get(object))
         .route("/v1/objects/{*object}", get(object))
@@ -133,6 +134,11 @@ async fn ready(State(api): State<Api>) -> impl IntoResponse {
 
 async fn metrics(State(api): State<Api>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], api.registry.text())
+}
+
+async fn document(State(api): State<Api>, uri: Uri) -> Response {
+    let namespace = parameter(&uri, "namespace");
+    blocking(move || json(StatusCode::OK, &api.status.lazy_document(namespace.as_deref()))).await
 }
 
 async fn overview(State(api): State<Api>) -> Response {
@@ -207,11 +213,12 @@ async fn routes(api: Api, namespace: Option<String>, is_tenant: bool, uri: Uri) 
     blocking(move || json(StatusCode::OK, &route_list::list(&api.status, &query))).await
 }
 
-async fn owners(State(api): State<Api>) -> Result<Response, Stopped> {
+async fn owners(State(api): State<Api>, uri: Uri) -> Result<Response, Stopped> {
     if let Some(response) = api.unless_serving() {
         return Ok(response);
     }
-    let hosts = api.worker.host_owners().await?;
+    let objects_in = |namespace: String| api.status.objects_in(Some(&namespace), |_, id| id.clone()).collect();
+    let hosts = api.worker.host_owners(parameter(&uri, "namespace").map(objects_in)).await?;
     Ok(blocking(move || json(StatusCode::OK, &Vec::from_iter(hosts.into_iter().map(owner_status)))).await)
 }
 

@@ -72,7 +72,7 @@ pub(crate) async fn run(status: StatusView, path: Option<PathBuf>, saved_counts:
 
 fn write(status: &StatusView, path: &Path) -> std::io::Result<()> {
     replace_with(path, false, |file| {
-        serde_json::to_writer_pretty(&mut *file, status)?;
+        serde_json::to_writer_pretty(&mut *file, &status.lazy_document(None))?;
         file.write_all(b"\n")
     })
 }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop where it is")]
 
+mod narrow_queries;
+
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -61,6 +61,7 @@ pub use fleet_shares::{FleetShares, Shares};
 pub use full::translate;
 pub use gateway::host::GATEWAY_LISTENER;
 pub use gateway::placement::GATEWAY_CLASS_LABEL;
+pub use gateway::route::output::route_fragment_hostname;
 pub use ingress::class::ForeignClass;
 pub use ingress::output::is_private_name;
 pub use kept_certificates::KeptCertificates;

@@ -9,6 +9,7 @@ pub(super) mod liveness;
 pub(super) mod object_log;
 pub(crate) mod ownership;
 pub(crate) mod provisioning;
+mod ranges;
 mod rate_limit_store;
 mod rejections;
 mod resource_users;
@@ -17,7 +18,7 @@ mod unclaimed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::{Kind, Name, ResourceId};
+use config::{Domain, HostName, Kind, Name, ResourceId};
 use manifests::FileFinding;
 use translate::collections::Table;
 use translate::{
@@ -162,6 +163,17 @@ impl ObjectReport {
             Some(ResourceId { kind, name: Name::from_wire(name) })
         });
         id.map(|id| self.users.of(fleet, &id)).into_iter().flatten()
+    }
+
+    /// See [`ResourceUsers::of_name`].
+    pub(crate) fn users_of_name(
+        &self,
+        fleet: &FleetName,
+        host: &HostName,
+        covering: &[Domain],
+        namespace: Option<&str>,
+    ) -> Option<Vec<ObjectId>> {
+        self.users.of_name(fleet, host, covering, namespace)
     }
 
     /// Returns the objects that use any of these resources.

@@ -5,6 +5,7 @@ use gateway_types::GROUP;
 use translate::objects::GatewayObjectSpec;
 use translate::{ForeignClass, GatewayDraft, GatewayStatus, NamespacedName, Object, ObjectId, ObjectKind, Served};
 
+use super::ranges;
 use crate::report::Report;
 
 /// The maximum number of refused routes reported for a host name.
@@ -20,10 +21,7 @@ impl Report {
         };
         let is_refused =
             |id: &&ObjectId| self.objects.drafts.get(id).is_some_and(|draft| draft.served == Served::Refused);
-        self.objects
-            .warned
-            .iter()
-            .filter(|id| namespace.is_none_or(|namespace| *id.key().namespace == *namespace))
+        ranges::select(ObjectKind::is_route, namespace, |first| self.objects.warned.range(first..))
             .filter(is_refused)
             .filter(admits)
             .take(MAX_REFUSED_ROUTES)

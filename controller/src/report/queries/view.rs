@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use config::Transport;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use status::{BackendStatus, Document, ObjectStatus, Overview};
-use translate::{NamespacedName, ObjectId, ObjectKind};
+use translate::{BackendRef, NamespacedName, ObjectId, ObjectKind};
 
 use crate::fleets::Fleets;
 use crate::report::{Report, SharedReport};
@@ -16,7 +17,7 @@ const CHUNK: usize = 64;
 /// The maximum number of object-agent pairs evaluated per lock acquisition.
 const MAX_PAIRS: usize = 2_048;
 
-/// Compares the report with the fleets' desired state. Serializes as a [`Document`] without building it in memory.
+/// Compares the report with the fleets' desired state.
 #[derive(Clone, Debug)]
 pub struct StatusView {
     pub(crate) report: Arc<SharedReport>,
@@ -62,19 +63,22 @@ impl StatusView {
         parts.flatten()
     }
 
-    pub(super) fn object_statuses(&self) -> impl Iterator<Item = ObjectStatus> {
-        self.objects(|report, object| report.object_status(object, &self.fleets, self.report.now_us()))
-            .chain(self.report.read(Report::file_objects))
+    fn object_statuses(&self, namespace: Option<&str>) -> impl Iterator<Item = ObjectStatus> {
+        let files = if namespace.is_none() { self.report.read(Report::file_objects) } else { Vec::new() };
+        self.objects_in(namespace, |report, object| report.object_status(object, &self.fleets, self.report.now_us()))
+            .chain(files)
     }
 
-    pub(super) fn backend_statuses(&self) -> impl Iterator<Item = BackendStatus> {
-        let mut after = None;
+    fn backend_statuses(&self, namespace: Option<&str>) -> impl Iterator<Item = BackendStatus> {
+        let service = namespace.map(|namespace| NamespacedName::new(namespace, ""));
+        let mut after = service.map(|service| BackendRef { service, port: 0, transport: Transport::Tcp });
         let parts = std::iter::from_fn(move || {
             let part = self.report.read(|report| report.backends_after(after.as_ref(), CHUNK));
             after = Some(part.last()?.0.clone());
             Some(part)
         });
-        parts.flatten().map(|(_, backend)| backend)
+        let is_selected = move |backend: &BackendRef| namespace.is_none_or(|own| backend.service.namespace == own);
+        parts.flatten().map_while(move |(backend, status)| is_selected(&backend).then_some(status))
     }
 
     /// Returns the fleets, their agents and the first objects with a warning.
@@ -91,8 +95,20 @@ impl StatusView {
     /// Returns the complete status document.
     pub fn document(&self) -> Document {
         let head = self.report.read(|report| report.document(self.report.now_us()));
-        Document { objects: self.object_statuses().collect(), backends: self.backend_statuses().collect(), ..head }
+        let objects = self.object_statuses(None).collect();
+        Document { objects, backends: self.backend_statuses(None).collect(), ..head }
     }
+
+    /// Returns the status document for serialization, with the objects and backends of one namespace or of all.
+    pub(crate) fn lazy_document<'a>(&'a self, namespace: Option<&'a str>) -> impl Serialize {
+        LazyDocument { view: self, namespace }
+    }
+}
+
+/// Serializes as a [`Document`] without building it in memory.
+struct LazyDocument<'a> {
+    view: &'a StatusView,
+    namespace: Option<&'a str>,
 }
 
 /// A sequence that is produced during serialization.
@@ -104,13 +120,14 @@ impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Lazy<F> {
     }
 }
 
-impl Serialize for StatusView {
+impl Serialize for LazyDocument<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let head = self.report.read(|report| report.document(self.report.now_us()));
+        let LazyDocument { view, namespace } = *self;
+        let head = view.report.read(|report| report.document(view.report.now_us()));
         let mut document = serializer.serialize_struct("Document", 6)?;
         document.serialize_field("fleets", &head.fleets)?;
-        document.serialize_field("objects", &Lazy(|| self.object_statuses()))?;
-        document.serialize_field("backends", &Lazy(|| self.backend_statuses()))?;
+        document.serialize_field("objects", &Lazy(|| view.object_statuses(namespace)))?;
+        document.serialize_field("backends", &Lazy(|| view.backend_statuses(namespace)))?;
         match &head.paused {
             Some(paused) => document.serialize_field("paused", paused)?,
             None => document.skip_field("paused")?,

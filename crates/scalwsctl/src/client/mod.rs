@@ -57,6 +57,14 @@ pub async fn with_timeout<T>(who: &str, step: impl Future<Output = Result<T, Cli
     tokio::time::timeout(TIMEOUT, step).await.unwrap_or_else(|_| Err(timed_out(who, TIMEOUT)))
 }
 
+/// Adds the query that selects a namespace to a path.
+pub(crate) fn in_namespace(path: &str, namespace: Option<&str>) -> String {
+    match namespace {
+        Some(namespace) => format!("{path}?namespace={}", cluster::escaped(namespace)),
+        None => path.to_owned(),
+    }
+}
+
 fn timed_out(who: &str, limit: Duration) -> ClientError {
     ClientError::Transient(format!("{who} did not respond within {} s", limit.as_secs()))
 }
@@ -247,12 +255,12 @@ impl Controller {
         Err(self.diagnose(error, true).await)
     }
 
-    /// Returns the owners of all hosts.
+    /// Returns the owners of all hosts, or at least of those that concern a namespace.
     ///
     /// # Errors
     /// Fails like [`Controller::get`].
-    pub async fn owners(&mut self) -> Result<Vec<OwnerStatus>, ClientError> {
-        self.get("/v1/owners").await?.read()
+    pub async fn owners(&mut self, namespace: Option<&str>) -> Result<Vec<OwnerStatus>, ClientError> {
+        self.get(&in_namespace("/v1/owners", namespace)).await?.read()
     }
 
     /// Sends `POST /v1/wait` with the deadline `end`. Under `up`, waits for all of its agents.

@@ -15,12 +15,18 @@ use crate::output::{Paint, print_out, sanitize, show};
 const WAITING_MAX: usize = 3;
 
 pub(super) async fn run(target: &Target, arguments: &HostsArguments) -> Result<u8> {
-    let mut hosts = Controller::announced(target.clone()).with_retries(Controller::owners).await?;
+    let namespace = arguments.namespace.as_deref();
+    let mut controller = Controller::announced(target.clone());
+    let mut hosts = controller.with_retries(async |at| at.owners(namespace).await).await?;
     if let Some(fleet) = &arguments.fleet {
+        // Only the whole list tells a misspelled fleet from one that the namespace does not use.
+        if namespace.is_some() && !hosts.iter().any(|host| host.fleet == *fleet) {
+            hosts = controller.with_retries(async |at| at.owners(None).await).await?;
+        }
         hosts.retain(|host| host.fleet == *fleet);
         ensure!(!hosts.is_empty(), "fleet {fleet} does not exist, or no object claims a host of it");
     }
-    if let Some(namespace) = &arguments.namespace {
+    if let Some(namespace) = namespace {
         hosts.retain(|host| involves(host, namespace));
     }
     if arguments.pin {

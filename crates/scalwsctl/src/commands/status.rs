@@ -5,19 +5,20 @@ use status::{Document, Overview};
 
 use super::{agents, paused_message};
 use crate::cli::{Format, StatusArguments};
-use crate::client::{ClientError, Controller, Response, Target};
+use crate::client::{ClientError, Controller, Response, Target, in_namespace};
 use crate::exit_code::SUCCESS;
 use crate::output::{Paint, certificates, objects, print_error, print_out, sanitize, sanitize_json, show};
 
 pub(super) async fn run(target: &Target, arguments: &StatusArguments) -> Result<u8> {
-    let reply = fetch(&mut Controller::announced(target.clone()), target).await?;
     let namespaces = &arguments.namespaces;
+    let reply = fetch(&mut Controller::announced(target.clone()), target, namespaces.namespace.as_deref()).await?;
     if arguments.output == Format::Json && namespaces.namespace.is_none() {
         // Print the body unparsed to preserve fields from newer releases.
         print_out(&sanitize_json(reply.text().trim_end()));
         return Ok(SUCCESS);
     }
     let mut document: Document = reply.read()?;
+    // During an upgrade, the leader may ignore the namespace.
     document.objects.retain(|object| namespaces.covers(object.reference.split_once('/').map_or("", |(_, name)| name)));
     document.backends.retain(|backend| namespaces.covers(&backend.service));
     show(arguments.output, &document, |wide, paint| render(&document, target, wide, paint))?;
@@ -25,9 +26,14 @@ pub(super) async fn run(target: &Target, arguments: &StatusArguments) -> Result<
 }
 
 /// Fetches the status document. In a cluster, accepts only the leader's.
-pub(super) async fn fetch(controller: &mut Controller, target: &Target) -> Result<Response, ClientError> {
+pub(super) async fn fetch(
+    controller: &mut Controller,
+    target: &Target,
+    namespace: Option<&str>,
+) -> Result<Response, ClientError> {
+    let path = in_namespace("/v1/status", namespace);
     let request = async |controller: &mut Controller| {
-        let reply = controller.get("/v1/status").await?;
+        let reply = controller.get(&path).await?;
         // The document does not indicate whether it came from the leader.
         match target {
             Target::Cluster(_) => drop(controller.overview().await?),

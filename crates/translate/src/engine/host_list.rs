@@ -7,7 +7,7 @@ use config::{Domain, ListenerName};
 use super::Engine;
 use crate::cluster::FleetName;
 use crate::model::HostKey;
-use crate::objects::ObjectId;
+use crate::objects::{ObjectId, ObjectKind};
 use crate::owner_table::{OwnerTable, Scope};
 use crate::tenancy::login_hosts::{self, MissingAssignment};
 use crate::tenancy::port_claims::Claim;
@@ -39,8 +39,33 @@ pub struct HostOwner {
 impl Engine {
     /// Lists the claimed hosts of all shared fleets, sorted. It takes time in proportion to all claims.
     pub fn hosts(&self) -> Vec<HostOwner> {
+        self.list_rows(self.stages.owners.sorted())
+    }
+
+    /// Like [`Engine::hosts`], for only the hosts that some objects claim. The objects of a namespace give every row
+    /// that names this namespace.
+    pub fn hosts_of(&self, objects: &[ObjectId]) -> Vec<HostOwner> {
+        // A listener also claims the hostnames of its routes.
+        let routes = objects.iter().flat_map(|object| self.routes_of(object));
+        let keys: BTreeSet<HostKey> = objects.iter().chain(routes).flat_map(|id| self.hosts_claimed_by(id)).collect();
+        self.list_rows(keys.iter().filter_map(|key| Some((key, self.stages.owners.get(key)?))).collect())
+    }
+
+    /// Returns the hosts of an Ingress, a route, a Gateway or a ListenerSet, possibly more than once.
+    pub(super) fn hosts_claimed_by(&self, id: &ObjectId) -> Vec<HostKey> {
+        let stages = &self.stages;
+        if id.kind() == ObjectKind::Ingress {
+            return stages.parsed(id.key()).into_iter().flat_map(|parsed| parsed.hosts()).collect();
+        }
+
+        let of_route = stages.gateway.routes.get(id).into_iter().flat_map(|route| route.entries());
+        let of_parent = stages.gateway.resolved.get(id).into_iter().flat_map(|resolved| resolved.entries());
+        of_route.map(|entry| entry.host).chain(of_parent.map(|entry| entry.host.clone())).collect()
+    }
+
+    fn list_rows(&self, decided: Vec<(&HostKey, &HostOwners)>) -> Vec<HostOwner> {
         let mut hosts = Vec::new();
-        for (key, owners) in self.stages.owners.sorted().into_iter() {
+        for (key, owners) in decided {
             if key.fleet.is_of_gateway() || !self.stages.is_claimed(key) {
                 continue;
             }

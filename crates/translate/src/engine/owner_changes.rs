@@ -8,7 +8,7 @@ use super::Engine;
 use crate::cluster::FleetName;
 use crate::fleet::FleetState;
 use crate::model::HostKey;
-use crate::objects::{ObjectId, ObjectKind};
+use crate::objects::ObjectId;
 use crate::owner_table::Scope;
 use crate::tenancy::port_owner::HostOwners;
 
@@ -37,15 +37,7 @@ impl Engine {
 
     /// Describes the hosts of an object that its namespace is served on, and for which another namespace waits.
     pub fn contested_hosts(&self, id: &ObjectId) -> BTreeSet<String> {
-        let stages = &self.stages;
-        let mut hosts = Vec::new();
-        if id.kind() == ObjectKind::Ingress {
-            hosts.extend(stages.parsed(id.key()).into_iter().flat_map(|parsed| parsed.hosts()));
-        }
-        let of_route = stages.gateway.routes.get(id).into_iter().flat_map(|route| route.entries());
-        let of_parent = stages.gateway.resolved.get(id).into_iter().flat_map(|resolved| resolved.entries());
-        hosts.extend(of_route.map(|entry| entry.host).chain(of_parent.map(|entry| entry.host.clone())));
-
+        let mut hosts = self.hosts_claimed_by(id);
         let namespace = &id.key().namespace;
         hosts.retain(|host| self.waiting.get(host).is_some_and(|waiting| !waiting.contains(namespace)));
         hosts.iter().map(HostKey::describe).collect()

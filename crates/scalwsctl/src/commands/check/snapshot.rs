@@ -85,7 +85,7 @@ impl Snapshot {
         }
         snapshot.overview = Some(with_timeout("the leader", controller.overview()).await);
         if matches!(snapshot.overview, Some(Ok(_))) {
-            snapshot.hosts = Some(with_timeout("the leader", controller.owners()).await);
+            snapshot.hosts = Some(with_timeout("the leader", controller.owners(None)).await);
             snapshot.failing = Some(with_timeout("the leader", controller.view("/v1/failing-objects")).await);
         }
         if let (Target::Cluster(cluster), Some(Ok(_))) = (target, &snapshot.overview) {

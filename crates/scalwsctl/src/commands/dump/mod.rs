@@ -55,7 +55,7 @@ async fn fill(bundle: &mut Bundle, target: &Target) -> io::Result<()> {
     bundle.text("check.txt", Ok(check::render(&findings, true, Paint::plain())))?;
     match &snapshot.overview {
         Some(Ok(_)) => {
-            let reply = super::status::fetch(&mut Controller::at(target.clone()), target).await;
+            let reply = super::status::fetch(&mut Controller::at(target.clone()), target, None).await;
             bundle.text("status.json", reply.map(|reply| reply.text()))?;
         }
         Some(Err(error)) => bundle.record_missing("status.json", &error.to_string()),

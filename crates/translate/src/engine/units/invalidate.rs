@@ -146,6 +146,7 @@ impl Engine {
             | Key::FleetTemplate(_)
             | Key::Placement(_)
             | Key::Consent(_)
+            | Key::DefaultAllowList(_)
             | Key::Ingress(_)
             | Key::Class(_)
             | Key::DefaultClass
@@ -205,7 +206,10 @@ impl Engine {
     }
 
     /// Returns the routes that name a Gateway or ListenerSet as their parent.
-    fn routes_of<'a>(&'a self, parent: &ObjectId) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
+    pub(in crate::engine) fn routes_of<'a>(
+        &'a self,
+        parent: &ObjectId,
+    ) -> impl Iterator<Item = &'a ObjectId> + use<'a> {
         self.readers_of(&Key::Parent(parent.clone())).filter_map(|unit| match unit {
             Unit::Route(id) => Some(id),
             _ => None,

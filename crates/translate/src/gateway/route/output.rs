@@ -478,3 +478,11 @@ impl<'a> Builder<'a> {
         (fragments, ids)
     }
 }
+
+/// Returns the hostname that the fragment of a route serves. Its variant names one that differs from the listener's.
+pub fn route_fragment_hostname(name: &FragmentName) -> &str {
+    match name.variant.split_once(':') {
+        Some((hostname, _)) if !hostname.is_empty() => hostname,
+        _ => name.domain.as_str(),
+    }
+}

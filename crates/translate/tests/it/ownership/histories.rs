@@ -96,6 +96,7 @@ fn change(rng: &mut Rng, objects: &mut Vec<Object>, now: usize) -> Vec<Change> {
 }
 
 fn owners_of(engine: &Engine) -> Vec<(String, String)> {
+    crate::mixed::assert_namespaces_list_their_hosts(engine);
     let rows = engine.hosts().into_iter().filter(|row| !row.is_for_routes);
     let mut owners = Vec::from_iter(rows.filter_map(|row| {
         Some((row.host.map_or_else(|| TCP_PORT.to_owned(), |host| host.to_string()), row.owner.ok()?))
