@@ -20,6 +20,9 @@ pub(super) const API: &str = "gateway.networking.k8s.io/v1";
 /// In one large namespace, the time of Traefik 3.7.1 to find the EndpointSlices would be quadratic.
 const ROUTES_PER_NAMESPACE: u64 = 20;
 
+/// The port of all endpoints. Envoy Gateway binds 8080 on every address.
+pub(super) const PORT: u16 = 9000;
+
 /// Endpoints that respond with the same name.
 #[derive(Clone, Copy)]
 pub(super) struct Endpoints {
@@ -34,13 +37,15 @@ pub(super) const FLAPPING: Endpoints =
     Endpoints { name: "blue", addresses: &["198.51.100.21", "198.51.100.22", "198.51.100.23", "198.51.100.24"] };
 
 const NGINX: &str = r#"access_log off; keepalive_timeout 1h; reset_timedout_connection on;
-    server { listen 8080 backlog=4096; return 200 '{"service": "blue"}'; }
-    server { listen 198.51.100.31:8080; listen 198.51.100.32:8080; return 200 '{"service": "green"}'; }
-    server { listen 198.51.100.24:8080; if ($msec ~ "[02468]\.") { return 444; } return 200 '{"service": "blue"}'; }"#;
+    server { listen 9000 backlog=4096; return 200 '{"service": "blue"}'; }
+    server { listen 198.51.100.31:9000; listen 198.51.100.32:9000; return 200 '{"service": "green"}'; }
+    server { listen 198.51.100.24:9000; if ($msec ~ "[02468]\.") { return 444; } return 200 '{"service": "blue"}'; }"#;
 
 impl Endpoints {
     pub(super) fn slice(self, service: &str) -> Value {
-        slice(service, &self.addresses.iter().map(ToString::to_string).collect::<Vec<_>>())
+        let mut slice = slice(service, &self.addresses.iter().map(ToString::to_string).collect::<Vec<_>>());
+        slice["ports"][0]["port"] = PORT.into();
+        slice
     }
 }
 
@@ -98,7 +103,7 @@ impl Cluster {
              listeners: [{{name: http, port: {HTTP}, protocol: HTTP, allowedRoutes: {{namespaces: {{from: All}}}}}}]}}}}"
         ))?;
 
-        let backend = nginx(LOAD_CPU, None, environment.dir.path(), "", NGINX, 8080)?;
+        let backend = nginx(LOAD_CPU, None, environment.dir.path(), "", NGINX, PORT)?;
         let cluster = Cluster { routes, workload, deadline, _backend: backend, environment };
         cluster.environment.runtime.block_on(cluster.create_routes())?;
         Ok(cluster)
@@ -120,7 +125,9 @@ impl Cluster {
     pub(super) async fn create_service(&self, namespace: &str, name: &str, endpoints: Endpoints) -> Result<()> {
         let services = format!("/api/v1/namespaces/{namespace}/services");
         let slices = format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices");
-        for (path, mut object) in [(services, service(name)), (slices, endpoints.slice(name))] {
+        let mut service = service(name);
+        service["spec"]["ports"][0]["targetPort"] = PORT.into();
+        for (path, mut object) in [(services, service), (slices, endpoints.slice(name))] {
             object["metadata"]["namespace"] = namespace.into();
             self.workload.post(&path, &object).await?;
         }

@@ -55,7 +55,8 @@ const REPLACEMENTS: [(&str, &str); 5] = [
 /// `installed` is the directory of `cargo xtask peer envoy-gateway`.
 pub(super) fn start(cluster: &Cluster, installed: &Path) -> Result<Running> {
     let (plane, dir) = (&cluster.environment.plane, cluster.environment.dir.path());
-    plane.install_crds(&installed.join("crds"))?;
+    // kubectl does not follow a link to a directory.
+    plane.install_crds(&installed.join("crds").canonicalize()?)?;
     plane.kubectl(&["create", "namespace", NAMESPACE])?;
     let program = installed.join("envoy-gateway");
     let mut certgen = cluster.spawn(Command::new(&program).args(["certgen", "--disable-topology-injector"]))?;

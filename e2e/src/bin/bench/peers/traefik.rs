@@ -7,14 +7,14 @@ use std::process::Command;
 use anyhow::Result;
 use e2e::replicas::HTTP;
 use e2e::replicas::workload::concurrently;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::cluster::{Cluster, FLAPPING, namespace_of, parent, routes_in};
+use super::cluster::{Cluster, FLAPPING, PORT, namespace_of, parent, routes_in};
 use super::product::{Product, Running};
 
-pub(super) const SETTINGS: &str = "no throttle, the experimental fastProxy, no access log and no metrics. The routes \
-    already have Traefik's status at the start. The route with retries comes from the file provider, with a retry \
-    middleware and a passive health check";
+pub(super) const SETTINGS: &str = "no throttle, the experimental fastProxy, a default certificate, no access log and \
+    no metrics. The routes already have Traefik's status at the start. The route with retries comes from the file \
+    provider, with a retry middleware and a passive health check";
 
 const FLAGS: [&str; 5] = [
     "--providers.kubernetesgateway",
@@ -27,7 +27,7 @@ const FLAGS: [&str; 5] = [
 pub(super) fn start(cluster: &Cluster, traefik: &Path) -> Result<Running> {
     write_status(cluster)?;
     let file = cluster.environment.dir.path().join("traefik.yaml");
-    fs::write(&file, retried_route())?;
+    fs::write(&file, json!({ "http": retried_route(), "tls": default_certificate()? }).to_string())?;
 
     let mut command = Command::new(traefik);
     command.args(FLAGS).arg(format!("--entrypoints.web.address=:{HTTP}"));
@@ -54,13 +54,20 @@ fn write_status(cluster: &Cluster) -> Result<()> {
 
 /// Returns a router that overrides the HTTPRoute `retried`. The Gateway API provider ignores `retry`, and has no
 /// passive health check.
-fn retried_route() -> String {
-    let servers: Vec<_> = FLAPPING.addresses.iter().map(|ip| json!({ "url": format!("http://{ip}:8080") })).collect();
+fn retried_route() -> Value {
+    let servers: Vec<_> = FLAPPING.addresses.iter().map(|ip| json!({ "url": format!("http://{ip}:{PORT}") })).collect();
     let router = json!({ "rule": "Host(`retried.test`)", "priority": 1_000_000, "middlewares": ["retry"], "service": "flapping" });
-    let http = json!({
+    json!({
         "routers": { "retried": router },
         "middlewares": { "retry": { "retry": { "attempts": 3, "status": ["500-504"] } } },
         "services": { "flapping": { "loadBalancer": { "servers": servers, "passiveHealthCheck": { "maxFailedAttempts": 1 } } } },
-    });
-    json!({ "http": http }).to_string()
+    })
+}
+
+/// Without a default certificate, Traefik generates an RSA key for every change.
+fn default_certificate() -> Result<Value> {
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let certificate = rcgen::CertificateParams::new(["default.test".to_owned()])?.self_signed(&key)?;
+    let pair = json!({ "certFile": certificate.pem(), "keyFile": key.serialize_pem() });
+    Ok(json!({ "stores": { "default": { "defaultCertificate": pair } } }))
 }
