@@ -63,7 +63,8 @@ pub(crate) fn preview(
     let (after, delta) = before.preview(objects, &|| guard.step()).ok_or(PreviewError::OutOfMemory)?;
     for (fleet, change) in &delta.fleets {
         let ids = resources_to_compare([before, &after], fleet, change, users_of);
-        let bytes = |engine: &Engine, id: &ResourceId| engine.resource_bytes(fleet, id).filter(|_| guard.step());
+        let bytes =
+            |engine: &Engine, id: &ResourceId| if guard.step() { engine.resource_bytes(fleet, id) } else { None };
         let summary = summarize(fleet, &ids, &|id| bytes(before, id), &|id| bytes(&after, id), BYTES_MAX);
         if !guard.step() {
             return Err(PreviewError::OutOfMemory);
