@@ -327,13 +327,14 @@ impl Candidates {
         self.plan(first, now, wait.max(pause));
     }
 
-    /// Resolves a leader hint to a candidate, unless that one failed recently or the hints form a loop.
+    /// Resolves a leader hint to a candidate, unless that one failed recently, has an open stream, or the hints form
+    /// a loop.
     fn leader(&self, hint: &str, now: u64) -> Option<usize> {
         let exact = self.list.iter().position(|known| known.address.push == hint);
         let host = host_of(hint);
         let named =
             || self.list.iter().position(|known| host_of(&known.address.push) == host || known.address.host == host);
-        let leader = exact.or_else(named).filter(|at| *at != self.current)?;
+        let leader = exact.or_else(named).filter(|at| *at != self.current && Some(*at) != self.unsure_leader)?;
         let candidate = &self.list[leader];
         (!candidate.hinted && !candidate.failed_recently(now)).then_some(leader)
     }

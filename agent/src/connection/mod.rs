@@ -211,7 +211,14 @@ enum LinkError {
 
 impl LinkError {
     fn outcome(&self) -> Outcome {
-        if matches!(self, LinkError::Client(ClientError::Timeout { .. })) { Outcome::Silent } else { Outcome::Failed }
+        match self {
+            LinkError::Client(ClientError::Timeout { .. }) => Outcome::Silent,
+            LinkError::Client(ClientError::NotLeader { leader_address, retry_ms, .. }) => {
+                let leader_address = Some(leader_address.clone()).filter(|address| !address.is_empty());
+                Outcome::NotLeader { leader_address, retry_ms: u64::from(*retry_ms) }
+            }
+            _ => Outcome::Failed,
+        }
     }
 }
 

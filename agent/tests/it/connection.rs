@@ -296,24 +296,35 @@ async fn scalwsd_is_told_of_an_api_server_outage_only_while_a_controller_reports
 }
 
 #[tokio::test]
-async fn a_busy_leader_gets_one_handshake_and_no_enrollment_while_other_replicas_are_tried() {
+async fn a_busy_leader_gets_one_handshake_a_follower_none_and_neither_a_second_enrollment() {
     let (_, ca) = crate::fake_controller::ca();
     let leader = Controller::replica(&ca, "127.0.0.3", 1, Role::Leading, 300);
     let follower = Controller::replica(&ca, "127.0.0.2", 1, follower_of(&leader), 300);
     let published = leader.handler.fleet.publish(change("1"));
     let backlog = tokio::net::TcpListener::bind("127.0.0.3:0").await.unwrap();
     let busy = Addresses { push: backlog.local_addr().unwrap().to_string(), ..leader.addresses.clone() };
-    let _agent = Agent::start(vec![busy, follower.addresses.clone()], &ca);
+    let relay = tokio::net::TcpListener::bind("127.0.0.2:0").await.unwrap();
+    let relayed = Addresses { push: relay.local_addr().unwrap().to_string(), ..follower.addresses.clone() };
+    let _agent = Agent::start(vec![busy, relayed], &ca);
 
     // Only the first connection is ever served, and only after the follower has pointed to it again.
-    let hellos = || follower.handler.events.lock().unwrap().iter().filter(|it| matches!(it, Event::Hello(_))).count();
-    until("the follower redirects twice", || hellos() >= 2).await;
+    let follower_push = follower.addresses.push.clone();
+    let redirects = tokio::spawn(async move {
+        for _ in 0..2 {
+            let (mut near, _) = relay.accept().await.unwrap();
+            let mut far = tokio::net::TcpStream::connect(&follower_push).await.unwrap();
+            // The follower resets the connection when the agent's TLS alert arrives.
+            let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
+        }
+    });
+    until("the follower redirects twice", || redirects.is_finished()).await;
     let (mut near, _) = backlog.accept().await.unwrap();
     let mut far = tokio::net::TcpStream::connect(&leader.addresses.push).await.unwrap();
     tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
     until("the configuration is applied", || leader.applied(published.root)).await;
 
     assert!(backlog.into_std().unwrap().accept().is_err(), "the agent connected twice");
+    assert!(!follower.has_event(|_| true), "the follower had a session");
     assert_eq!(leader.enrollments() + follower.enrollments(), 1);
 }
 

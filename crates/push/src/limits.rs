@@ -89,6 +89,8 @@ pub const NOT_LIVE: usize = 1_000;
 pub const TEXT: usize = 1_024;
 /// Maximum length of a kind or resource name in bytes.
 pub const NAME: usize = 4_096;
+/// Maximum length of the address in a redirect, in bytes. A longer one is truncated.
+pub const LEADER_ADDRESS: usize = 256;
 /// Maximum length of a set name in bytes.
 pub const SET_NAME: usize = 1_024;
 /// Maximum length of a member (`address:port`) in bytes.

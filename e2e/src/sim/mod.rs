@@ -328,8 +328,18 @@ impl Simulation {
         }
         let number = sent.unwrap_or_else(|| *rng.pick(&numbers));
         let Some(process) = control.get_mut(number) else { return };
-        let agent = Agent { uid: node.name.clone(), name: node.name.to_string() };
         let role = process.role.clone();
+
+        // Every second agent is of a release that reads a redirect only on a stream.
+        if let Some(redirect) = role.redirect()
+            && at.is_multiple_of(2)
+            && !process.is_paused(*now)
+        {
+            node.connect_at = *now + node.follow_redirect(&redirect.leader_address, redirect.retry_ms.into(), rng);
+            return;
+        }
+
+        let agent = Agent { uid: node.name.clone(), name: node.name.to_string() };
         node.connect(*now, number, ServerSession::new(agent, role.clone(), *now), role);
     }
 

@@ -167,6 +167,13 @@ impl Node {
         self.waiting = Some((now, controller, server, role));
     }
 
+    /// Chooses the next controller, and returns the delay before connecting to it.
+    pub(crate) fn follow_redirect(&mut self, leader_address: &str, retry_ms: u64, rng: &mut Rng) -> u64 {
+        self.redirected += 1;
+        self.sent_to = leader_address.parse().ok();
+        retry_ms + rng.below(50)
+    }
+
     pub(crate) fn may_connect(&self, now: u64) -> bool {
         self.stream.is_none() && self.waiting.is_none() && self.starts_at.is_none() && now >= self.connect_at
     }
@@ -317,9 +324,7 @@ impl Node {
         if let Some(close) = self.stream.as_mut().and_then(|stream| stream.close.take()) {
             let wait = match close {
                 session::Close::NotLeader { leader_address, retry_ms } => {
-                    self.redirected += 1;
-                    self.sent_to = leader_address.and_then(|address| address.parse().ok());
-                    retry_ms + rng.below(50)
+                    self.follow_redirect(&leader_address.unwrap_or_default(), retry_ms, rng)
                 }
                 _ => 50 + rng.below(500),
             };

@@ -225,6 +225,18 @@ fn an_unsure_leader_is_skipped_while_its_stream_is_open() {
 }
 
 #[test]
+fn a_redirect_to_an_unsure_leader_opens_no_second_stream_to_it() {
+    let mut candidates = three();
+    next_attempt(&mut candidates, 0);
+    assert!(candidates.start_search(0, 0));
+    for n in 0..20 {
+        let (next, at) = next_attempt(&mut candidates, 0);
+        assert_ne!(next, "10.0.0.0");
+        candidates.not_opened(at, n, &not_leader("10.0.0.0", 50));
+    }
+}
+
+#[test]
 fn leaving_an_unsure_leader_is_rate_limited() {
     let mut candidates = three();
     next_attempt(&mut candidates, 0);

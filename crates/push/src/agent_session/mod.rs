@@ -282,7 +282,8 @@ impl AgentSession {
                 Ok(())
             }
             FromController::NotLeader(to) => {
-                let leader_address = Some(wire::truncate(to.leader_address, 256)).filter(|address| !address.is_empty());
+                let address = wire::truncate(to.leader_address, limits::LEADER_ADDRESS);
+                let leader_address = Some(address).filter(|address| !address.is_empty());
                 Err(Stop::Close(Close::NotLeader { leader_address, retry_ms: u64::from(to.retry_ms) }))
             }
             FromController::Superseded(_) => Err(Stop::Close(Close::Superseded)),

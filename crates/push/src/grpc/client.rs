@@ -2,13 +2,13 @@
 
 use std::future::Future;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
-use proto::v1::EnrollRequest;
 use proto::v1::enrollment_client::EnrollmentClient;
+use proto::v1::{EnrollRequest, NotLeader};
 use rcgen::{CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::ClientConfig;
 use rustls_pki_types::{CertificateDer, ServerName};
@@ -17,12 +17,13 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_util::io::InspectReader;
 use tonic::transport::{Channel, Endpoint};
 use zeroize::Zeroizing;
 
 pub use super::link::{Incoming, Link};
 use super::tls::{self, CONTROLLER_NAME};
-use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW, link};
+use super::{CONNECTION_WINDOW, HEADERS, PING, PING_TIMEOUT, STREAM_WINDOW, link, redirect};
 use crate::limits;
 
 /// Timeout for the TCP connection and the TLS handshake together, and then for opening the stream.
@@ -91,6 +92,16 @@ pub enum ClientError {
         address: String,
         /// The underlying error.
         cause: String,
+    },
+    /// A follower sent a redirect in place of the TLS handshake. The redirect is not authenticated.
+    #[error("the controller at {address} is not the leader, and redirects to {leader_address:?}")]
+    NotLeader {
+        /// The follower's address.
+        address: String,
+        /// The leader's address, or empty if it is not known.
+        leader_address: String,
+        /// The requested delay.
+        retry_ms: u32,
     },
     /// The controller returned a gRPC error.
     #[error("the controller rejected the request: {0}")]
@@ -169,10 +180,25 @@ where
     F: Future<Output = io::Result<IO>> + Send + 'static,
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let config = tls::client(&credentials.ca_bundle, Some((&credentials.chain, &credentials.key)))?;
+    let mut config = tls::client(&credentials.ca_bundle, Some((&credentials.chain, &credentials.key)))?;
+    config.alpn_protocols.push(redirect::PROTOCOL_ID.to_vec());
+
+    // rustls consumes the bytes of a redirect before it fails, so they are decoded on their way there.
+    let first_response = Arc::new(OnceLock::new());
+    let record = Arc::clone(&first_response);
+    let inspect = move |bytes: &[u8]| {
+        record.get_or_init(|| redirect::decode(bytes));
+    };
+    let dialing = dial();
+    let connection = async move { dialing.await.map(|io| InspectReader::new(io, inspect)) };
+
     let timed_out = |what| ClientError::Timeout { what, address: address.to_owned() };
-    let connected = timeout(limit, handshake(TlsConnector::from(Arc::new(config)), dial())).await;
+    let connected = timeout(limit, handshake(TlsConnector::from(Arc::new(config)), connection)).await;
+    if let Some(Some(NotLeader { leader_address, retry_ms })) = first_response.get().cloned() {
+        return Err(ClientError::NotLeader { address: address.to_owned(), leader_address, retry_ms });
+    }
     let io = connected.map_err(|_| timed_out("the TLS handshake"))?.map_err(|error| connect_error(address, &error))?;
+
     let opened = timeout(limit, link::open(io)).await.map_err(|_| timed_out("opening the stream"))?;
     opened.map_err(|status| match std::error::Error::source(&status) {
         Some(cause) => ClientError::Closed { address: address.to_owned(), cause: root_cause(cause).to_string() },

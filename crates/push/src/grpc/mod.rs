@@ -3,6 +3,7 @@
 pub mod client;
 mod framing;
 mod link;
+mod redirect;
 #[cfg(feature = "server")]
 pub mod server;
 mod signal;

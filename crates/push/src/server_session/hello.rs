@@ -1,7 +1,7 @@
 //! Handles Hello: negotiates the protocol, checks the epoch, asks for a permit, then sends Welcome.
 
 use proto::v1::controller_message::Message as ToAgent;
-use proto::v1::{Hello, NotLeader, Unsupported, Welcome};
+use proto::v1::{Hello, Unsupported, Welcome};
 use proxy_api::Digest;
 
 use super::config_lane::ConfigLane;
@@ -34,17 +34,13 @@ impl ServerSession {
             self.go_away(ToAgent::Unsupported(Unsupported { what: "protocol".to_owned() }), OTHER_PROTOCOL);
             return Ok(());
         }
-        match &self.role {
-            Role::NotLeader { leader_address, retry_ms } => {
-                let leader_address = leader_address.clone().unwrap_or_default();
-                let response = NotLeader { leader_address, retry_ms: *retry_ms };
-                self.go_away(ToAgent::NotLeader(response), "not_leader");
-            }
-            Role::Leading if fleet.is_published() => self.try_welcome(now, fleet),
-            Role::Leading | Role::Standby | Role::Unsure => {
-                self.make_lanes(fleet);
-                self.phase = Phase::Parked { notified: false };
-            }
+        if let Some(redirect) = self.role.redirect() {
+            self.go_away(ToAgent::NotLeader(redirect), "not_leader");
+        } else if self.role == Role::Leading && fleet.is_published() {
+            self.try_welcome(now, fleet);
+        } else {
+            self.make_lanes(fleet);
+            self.phase = Phase::Parked { notified: false };
         }
         Ok(())
     }

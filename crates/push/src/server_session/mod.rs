@@ -17,9 +17,7 @@ use std::sync::Arc;
 
 use proto::v1::agent_message::Message as FromAgent;
 use proto::v1::controller_message::Message as ToAgent;
-use proto::v1::{
-    AgentMessage, ControllerMessage, Heartbeat, MemberSets, NotLeader, RetryAfter, Standby, Superseded, Target,
-};
+use proto::v1::{AgentMessage, ControllerMessage, Heartbeat, MemberSets, RetryAfter, Standby, Superseded, Target};
 use proxy_api::Digest;
 
 use crate::Version;
@@ -274,11 +272,12 @@ impl ServerSession {
             Role::Standby if served => self.phase = Phase::Parked { notified: false },
             // Stop pushing but keep the stream.
             Role::Unsure if served => self.phase = Phase::Parked { notified: true },
-            Role::NotLeader { leader_address, retry_ms } if self.hello.is_some() => {
-                let leader_address = leader_address.clone().unwrap_or_default();
-                self.go_away(ToAgent::NotLeader(NotLeader { leader_address, retry_ms: *retry_ms }), "not_leader");
-            }
             Role::Standby | Role::Unsure | Role::NotLeader { .. } => {}
+        }
+        if let Some(redirect) = role.redirect()
+            && self.hello.is_some()
+        {
+            self.go_away(ToAgent::NotLeader(redirect), "not_leader");
         }
         self.next_heartbeat = self.next_heartbeat.min(now.saturating_add(self.heartbeat_ms));
         self.role = role;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use proto::v1::{AgentMessage, Timings};
+use proto::v1::{AgentMessage, NotLeader, Timings};
 use proxy_api::admin::NotLive;
 use proxy_api::traffic::TrafficSample;
 use proxy_api::{Digest, Key};
@@ -34,6 +34,14 @@ pub enum Role {
     },
     /// It was the leader and could not renew its Lease. Streams stay open, but nothing is pushed.
     Unsure,
+}
+
+impl Role {
+    /// Returns the message that sends an agent to another replica, unless the agent should stay.
+    pub fn redirect(&self) -> Option<NotLeader> {
+        let Role::NotLeader { leader_address, retry_ms } = self else { return None };
+        Some(NotLeader { leader_address: leader_address.clone().unwrap_or_default(), retry_ms: *retry_ms })
+    }
 }
 
 /// An event for the session.

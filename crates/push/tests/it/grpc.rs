@@ -1,5 +1,6 @@
 //! Tests the gRPC transport and its access control over loopback with real TLS.
 
+mod redirect;
 mod views;
 
 use std::future::Future;

@@ -8,12 +8,14 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
+use proto::v1::NotLeader;
 use rustls::CertificateError;
+use rustls::server::ClientHello;
 use rustls_pki_types::CertificateDer;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, Join, ReadBuf, Take};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Join, ReadBuf, Take};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -22,8 +24,10 @@ use tonic::transport::server::Connected;
 use super::authenticated::{AgentConnections, AgentSlot};
 pub use super::signal::AbortHandle;
 use super::unauthenticated::{Entry, Pool, Slot, Stage};
+use crate::grpc::redirect;
 use crate::grpc::tls::{self, TlsSlot};
 use crate::limits;
+use crate::server_session::Role;
 use pki::AgentIdentity;
 
 /// Connection limits of a listener.
@@ -202,13 +206,14 @@ fn is_validity_error(error: &io::Error) -> bool {
     )
 }
 
-/// Accepts connections until `ready` closes. Handshakes run concurrently.
+/// Accepts connections until `ready` closes. Handshakes run concurrently. With a `role`, a follower redirects agents.
 pub(super) async fn accept(
     listener: TcpListener,
     tls: TlsSlot,
     limits: Limits,
     expected_agents: impl Fn() -> usize,
     is_authorized: impl Fn(&AgentIdentity) -> bool + Send + Sync + 'static,
+    role: Option<watch::Receiver<Role>>,
     ready: mpsc::Sender<io::Result<Connection>>,
 ) {
     let mut pool = Pool::new(limits.unauthenticated);
@@ -218,6 +223,7 @@ pub(super) async fn accept(
         limits,
         turns: Semaphore::new(HANDSHAKES_PER_POLL),
         is_authorized: Box::new(is_authorized),
+        role,
         last_warning: LastWarning::default(),
     });
     let mut handshakes = JoinSet::new();
@@ -260,6 +266,7 @@ struct Acceptor {
     agents: AgentConnections,
     turns: Semaphore,
     is_authorized: Box<dyn Fn(&AgentIdentity) -> bool + Send + Sync>,
+    role: Option<watch::Receiver<Role>>,
     last_warning: LastWarning,
 }
 
@@ -311,6 +318,15 @@ impl Acceptor {
         tokio::task::yield_now().await;
     }
 
+    /// Returns the redirect that replaces the handshake, if this replica is a follower and the client can read one.
+    fn redirect_for(&self, hello: &ClientHello<'_>) -> Option<NotLeader> {
+        if !hello.alpn()?.any(|offered| offered == redirect::PROTOCOL_ID) {
+            return None;
+        }
+        self.role.as_ref()?.borrow().redirect()
+    }
+
+    /// Returns `None` if the handshake failed, or the client was redirected.
     async fn handshake(&self, tcp: TcpStream, address: SocketAddr, entry: &Entry) -> Option<TlsStream<LimitedTcp>> {
         let accepted = Instant::now();
         let handshake = async {
@@ -318,15 +334,23 @@ impl Acceptor {
             let (reader, writer) = tcp.into_split();
             let limited = tokio::io::join(reader.take(HANDSHAKE_BYTES), writer);
 
-            let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), limited).await?;
+            let mut hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), limited).await?;
             entry.set_stage(Stage::Tls);
             self.wait_for_turn(accepted).await;
+
+            // An election may have ended during that wait.
+            let redirect = self.redirect_for(&hello.client_hello());
+            if let Some(redirect) = redirect {
+                hello.io.write_all(&redirect::encode(&redirect)).await?;
+                return Ok(None);
+            }
+
             let mut io = hello.into_stream(self.tls.load_full()).await?;
             io.get_mut().0.reader_mut().set_limit(u64::MAX);
-            io::Result::Ok(io)
+            io::Result::Ok(Some(io))
         };
         match tokio::time::timeout(self.limits.handshake, handshake).await {
-            Ok(Ok(io)) => return Some(io),
+            Ok(Ok(io)) => return io,
             Ok(Err(error)) if is_validity_error(&error) && self.last_warning.should_warn(Instant::now()) => {
                 tracing::warn!(%address, %error, "agent certificate is expired or not yet valid; check for clock skew");
             }

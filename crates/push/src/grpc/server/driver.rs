@@ -54,7 +54,8 @@ impl<H> Listener<H> {
 
     pub(super) async fn expire_ticket_keys(&self) -> Infallible {
         loop {
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            // An expired key is not used, even before it is destroyed.
+            tokio::time::sleep(Duration::from_secs(10)).await;
             self.ticket_keys.expire(self.now_ms());
         }
     }

@@ -70,9 +70,11 @@ pub async fn serve<R: Authenticator>(
     // Clients have no certificate here, so every connection counts as unauthenticated.
     let expected_agents = || 0;
     let is_authorized = |_: &AgentIdentity| false;
+    // Every replica enrolls agents, whatever its role.
+    let role = None;
     tokio::select! {
         served = server => Ok(served?),
-        () = accept(listener, tls, limits, expected_agents, is_authorized, ready) => Ok(()),
+        () = accept(listener, tls, limits, expected_agents, is_authorized, role, ready) => Ok(()),
         () = shutdown => Ok(()),
     }
 }

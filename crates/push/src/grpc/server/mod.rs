@@ -77,6 +77,7 @@ pub async fn serve<H: SessionHandler>(
 
     let handler = Arc::clone(&shared.handler);
     let is_authorized = move |agent: &_| handler.is_authorized(agent);
+    let expected_agents = || shared.handler.expected_agents();
     let (ready, mut connections) = mpsc::channel::<std::io::Result<Connection>>(64);
     let spawn = async {
         let mut budgets = TenantBudgets::default();
@@ -95,10 +96,10 @@ pub async fn serve<H: SessionHandler>(
     };
 
     tokio::select! {
-        () = accept(listener, tls, limits, || shared.handler.expected_agents(), is_authorized, ready) => Ok(()),
+        () = accept(listener, tls, limits, expected_agents, is_authorized, Some(shared.handler.role()), ready) => Ok(()),
         () = spawn => Ok(()),
         () = shutdown => Ok(()),
-        Err(error) = shared.read_delay.measure() => Err(ServeError::ReadDelay(error)),
+        Err(error) = shared.read_delay.measure(|| shared.handler.heartbeat_ms()) => Err(ServeError::ReadDelay(error)),
         never = role => match never {},
         never = reauthorize => match never {},
         never = shared.expire_ticket_keys() => match never {},

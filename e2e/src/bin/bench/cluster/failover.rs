@@ -22,7 +22,9 @@ pub(super) struct Failover {
     pub(super) connected: Instant,
     elections: u64,
     /// The connection attempts per agent at the successor, including those before its election.
-    handshakes: f64,
+    leader_attempts: f64,
+    /// The same at the remaining follower, which responds to most with a redirect.
+    follower_attempts: f64,
     leader_cpu: Duration,
     follower_cpu: Duration,
     agents_cpu: Duration,
@@ -31,17 +33,19 @@ pub(super) struct Failover {
 }
 
 impl Failover {
-    pub(super) const HEADER: &str = "\n| failover | all current s | elections | handshakes with the leader per agent \
-        | leader CPU s | follower CPU s | agents' CPU s | idle CPU s |\n| --- | --- | --- | --- | --- | --- | --- | --- |";
+    pub(super) const HEADER: &str = "\n| failover | all current s | elections | leader connections per agent \
+        | follower connections per agent | leader CPU s | follower CPU s | agents' CPU s | idle CPU s |\n\
+        | --- | --- | --- | --- | --- | --- | --- | --- | --- |";
 
     pub(super) fn print(&self, name: &str, current: Instant) {
         let seconds = |time: Duration| format!("{:.2}", time.as_secs_f64());
         let cpu = [self.leader_cpu, self.follower_cpu, self.agents_cpu, self.idle].map(seconds).join(" | ");
         println!(
-            "| {name} | {} | {} | {:.2} | {cpu} |",
+            "| {name} | {} | {} | {:.2} | {:.2} | {cpu} |",
             seconds(current - self.killed),
             self.elections,
-            self.handshakes
+            self.leader_attempts,
+            self.follower_attempts
         );
     }
 }
@@ -168,13 +172,17 @@ impl<'a> Controllers<'a> {
         outcome.with_context(|| progress.describe())?;
 
         let new = self.leader(group)?;
-        let address = format!("{}:{PUSH}", advertised_ip(u8::try_from(new + 1)?));
-        let attempts = attempts::take().remove(&address).context("the agents logged no connection attempt")?;
+        let address = |at: usize| anyhow::Ok(format!("{}:{PUSH}", advertised_ip(u8::try_from(at + 1)?)));
+        let mut attempts = attempts::take();
+        attempts.remove(&address(old)?);
+        let at_leader = attempts.remove(&address(new)?).context("the agents logged no connection attempt")?;
+        let at_follower: usize = attempts.values().sum();
         Ok(Failover {
             killed,
             connected,
             elections: progress.epoch() - epoch,
-            handshakes: attempts as f64 / group.len() as f64,
+            leader_attempts: at_leader as f64 / group.len() as f64,
+            follower_attempts: at_follower as f64 / group.len() as f64,
             leader_cpu: cpu[new],
             follower_cpu: cpu.iter().sum::<Duration>().saturating_sub(cpu[new]),
             agents_cpu,
