@@ -214,7 +214,7 @@ impl SessionHandler for Sessions {
     }
 
     fn expected_agents(&self) -> usize {
-        self.publisher.report.read(|report| report.proxies().fleets().values().map(|fleet| fleet.agents.len()).sum())
+        self.publisher.report.read(|report| report.proxies().known_agents())
     }
 
     fn role(&self) -> watch::Receiver<Role> {

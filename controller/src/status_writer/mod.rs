@@ -36,6 +36,9 @@ use crate::source::cluster::FIELD_MANAGER;
 const RECONNECT_GRACE: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(30));
 /// Agents count as still reconnecting if another one has done so within this time.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
+/// Extends that time for each absent agent. Thousands of handshakes can take seconds before the first ACK, and checking
+/// every object against every agent meanwhile would take CPU time from them.
+const RECONNECT_INTERVAL_PER_AGENT: Duration = Duration::from_millis(1);
 /// ProxyFleets have their own queue, so that reporting a stuck proxy does not wait behind thousands of Ingresses.
 const FLEETS: Limits = Limits {
     all: Rate { burst: 20, every_us: SECOND / 20 },
@@ -97,7 +100,9 @@ impl Writer {
 
     /// Starts with empty state, because another leader may have written in the meantime.
     async fn lead(&self) {
-        wait_for_reconnects(|| self.report.read(|report| report.proxies().acknowledging_agents())).await;
+        let expected = self.report.read(|report| report.proxies().known_agents());
+        wait_for_reconnects(expected, || self.report.read(|report| report.proxies().acknowledging_agents())).await;
+
         let rate = u64::from(self.rate.get());
         let objects = Limits { all: Rate::per_second(rate), each: EACH, longest_retry_us: 60 * SECOND };
         tokio::select! {
@@ -110,18 +115,23 @@ impl Writer {
 }
 
 /// Waits until the number of `agents` stops growing, within [`RECONNECT_GRACE`].
-async fn wait_for_reconnects(agents: impl Fn() -> usize) {
+async fn wait_for_reconnects(expected: usize, agents: impl Fn() -> usize) {
     let (shortest, longest) = RECONNECT_GRACE;
     let began = Instant::now();
     sleep(shortest.saturating_sub(RECONNECT_INTERVAL)).await;
 
     while began.elapsed() < longest {
         let before = agents();
-        sleep(RECONNECT_INTERVAL).await;
+        let interval = reconnect_interval(expected.saturating_sub(before));
+        sleep(interval.min(longest.saturating_sub(began.elapsed()))).await;
         if agents() <= before {
             return;
         }
     }
+}
+
+fn reconnect_interval(absent_agents: usize) -> Duration {
+    RECONNECT_INTERVAL + RECONNECT_INTERVAL_PER_AGENT * u32::try_from(absent_agents).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

@@ -289,6 +289,11 @@ async fn an_unchanged_fleet_is_confirmed_once_a_minute_even_if_the_crd_prunes_th
 #[tokio::test]
 async fn a_new_leader_writes_nothing_until_agents_stop_arriving() {
     let counts = std::cell::RefCell::new([0, 100, 100, 200, 200, 200].into_iter());
-    wait_for_reconnects(|| counts.borrow_mut().next().expect("the wait ends when the count is unchanged")).await;
+    wait_for_reconnects(200, || counts.borrow_mut().next().expect("the wait ends when the count is unchanged")).await;
     assert_eq!(counts.borrow().len(), 0);
+}
+
+#[test]
+fn a_new_leader_waits_longer_for_the_next_agent_while_thousands_are_absent() {
+    assert_eq!([0, 10, 5_000].map(|absent| reconnect_interval(absent).as_millis()), [1_000, 1_010, 6_000]);
 }

@@ -107,6 +107,11 @@ impl ProxyReport {
         &self.fleets
     }
 
+    /// Returns the number of agents that are connected or known to run.
+    pub(crate) fn known_agents(&self) -> usize {
+        self.fleets.values().map(|fleet| fleet.agents.len()).sum()
+    }
+
     /// Returns the number of connected agents that have acknowledged a configuration on their stream.
     pub(crate) fn acknowledging_agents(&self) -> usize {
         let counts = self.fleets.values().flat_map(|fleet| &fleet.applied_counts);
