@@ -49,7 +49,7 @@ pub fn translate(cluster: &ClusterState) -> Translation {
             && let Some(fleet) = translation.fleets.get_mut(name)
         {
             fleet.resources.extend(fragments.into_iter().map(|resource| (resource.id.clone(), resource)));
-            add_shared(fleet, &stages, &output.shared);
+            add_shared(name, fleet, &stages, &output.shared);
         }
         output.backends.keys().for_each(|backend| add_backend(&mut translation, &stages, backend));
         let draft: Arc<Draft> = output.draft;
@@ -103,7 +103,7 @@ fn add_backend(translation: &mut Translation, stages: &Stages, backend: &Backend
     translation.backends.extend(stages.endpoints(backend).map(|members| (backend.clone(), members)));
 }
 
-fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources) {
+fn add_shared(name: &FleetName, fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources) {
     for ServicePool { backend, is_plain } in shared.pools.keys() {
         let Some(info) = stages.backends.get(&backend.service).and_then(|state| state.info.as_ref()) else { continue };
         if *is_plain {
@@ -120,6 +120,9 @@ fn add_shared(fleet: &mut FleetConfig, stages: &Stages, shared: &SharedResources
     }
     let Some(extras) = &shared.extras else { return };
     extras.certificates.keys().for_each(|name| add_certificate(fleet, stages, name));
+    for contents in extras.policies.keys().filter_map(|id| stages.policy_contents(name, id)) {
+        add_shared(name, fleet, stages, contents);
+    }
     fleet.resources.extend(extras.resources.iter().map(|(id, resource)| (id.clone(), resource.clone())));
     fleet.secrets.extend(extras.files.iter().map(|(digest, bytes)| (digest.clone(), bytes.clone())));
     fleet.members.extend(extras.sets.iter().map(|(name, members)| (name.clone(), members.clone())));
@@ -254,7 +257,7 @@ fn fleet_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mut 
             .extend(draft.map(|draft| (ObjectId::new(ObjectKind::ProxyFleet, name.key().clone()), draft)));
         output.iter().flat_map(|output| &output.backend).for_each(|backend| add_backend(translation, stages, backend));
         let (Some(output), Some(fleet)) = (output, translation.fleets.get_mut(&name)) else { continue };
-        add_shared(fleet, stages, &output.shared);
+        add_shared(&name, fleet, stages, &output.shared);
         stages.fleet_outputs.insert(name.clone(), output.clone());
         let resources = output.listeners.into_iter().chain(emit::host(stages, &HostKey::any(&name)));
         fleet.resources.extend(resources.map(|r| (r.id.clone(), r)));
@@ -264,7 +267,7 @@ fn fleet_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mut 
 fn serve_all(stages: &Stages, translation: &mut Translation) {
     for key in stages.names() {
         let (Some(fleet), Some(state)) = (translation.fleets.get_mut(&key.fleet), stages.served(key)) else { continue };
-        add_shared(fleet, stages, &state.shared());
+        add_shared(&key.fleet, fleet, stages, &state.shared());
         fleet.resources.extend(emit::host(stages, key).into_iter().map(|r| (r.id.clone(), r)));
     }
 }
@@ -324,7 +327,7 @@ fn resolve_gateway_api(cluster: &ClusterState, stages: &mut Stages) {
 fn gateway_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mut Translation) {
     for (key, hosts) in stages.gateway.hosts.sorted() {
         let Some(fleet) = translation.fleets.get_mut(&key.fleet) else { continue };
-        add_shared(fleet, stages, &hosts.shared);
+        add_shared(&key.fleet, fleet, stages, &hosts.shared);
         fleet.resources.extend(hosts.resources.iter().map(|resource| (resource.id.clone(), resource.clone())));
     }
     for id in gateway_ids(cluster, |kind| kind.is_route()) {
@@ -335,7 +338,9 @@ fn gateway_outputs(cluster: &ClusterState, stages: &mut Stages, translation: &mu
         for (name, fleet) in &mut translation.fleets {
             let fragments = fragments.iter().filter(|(of, _)| of == name);
             fleet.resources.extend(fragments.map(|(_, resource)| (resource.id.clone(), resource.clone())));
-            output.shared.iter().filter(|(of, _)| of == name).for_each(|(_, shared)| add_shared(fleet, stages, shared));
+            for (_, shared) in output.shared.iter().filter(|(of, _)| of == name) {
+                add_shared(name, fleet, stages, shared);
+            }
         }
         output.backends.keys().for_each(|backend| add_backend(translation, stages, backend));
         stages.gateway.count_route(&output, true);

@@ -9,7 +9,7 @@ mod unmatched;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::ResourceId;
+use config::{Network, ResourceId};
 
 pub use addresses::Addresses;
 pub(crate) use output::{FleetOutput, PortUse, default_certificate, output};
@@ -17,7 +17,7 @@ pub(crate) use unmatched::Unmatched;
 pub use unmatched::default_backend_fragment;
 
 use crate::cluster::{BUILTIN_CLASS, ClusterState, FleetName, FleetSettings, Settings};
-use crate::fleet_rules::{FleetView, Rules};
+use crate::fleet_rules::{DefaultLists, FleetView, Rules};
 use crate::gateway::class::Target;
 use crate::gateway::fleet::{FleetPorts, GatewayFleet};
 use crate::gateway::{self, placement};
@@ -33,12 +33,34 @@ const DEFAULT: FleetSettings = FleetSettings { http_port: 80, https_port: 443 };
 /// The state of a declared fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FleetState {
-    Usable(FleetSettings, Arc<Rules>, Arc<GatewayFleet>),
+    Usable(FleetSettings, Arc<Rules>, Arc<DefaultLists>, Arc<GatewayFleet>),
     /// The ProxyFleet is invalid, so the fleet gets no configuration.
     Refused,
 }
 
 impl FleetState {
+    fn usable(settings: FleetSettings, mut rules: Rules, ports: FleetPorts) -> FleetState {
+        let lists = rules.take_default_lists();
+        let gateway = gateway_fleet(ports, &rules);
+        FleetState::Usable(settings, Arc::new(rules), Arc::new(lists), Arc::new(gateway))
+    }
+
+    /// Returns whether two states differ in at most the addresses of their default lists.
+    pub(crate) fn equals_except_addresses(&self, other: &FleetState) -> bool {
+        self.settings() == other.settings() && self.rules() == other.rules() && self.gateway() == other.gateway()
+    }
+
+    pub(crate) fn default_lists(&self) -> Option<&DefaultLists> {
+        match self {
+            FleetState::Usable(_, _, lists, _) => Some(lists),
+            FleetState::Refused => None,
+        }
+    }
+
+    pub(crate) fn default_allow_list(&self) -> &[Network] {
+        self.default_lists().map_or(&[], |lists| &lists.allow)
+    }
+
     /// Returns the hosts that `tenancy.domains` names in the fleet `name`.
     pub(crate) fn assigned_hosts(&self, name: &FleetName) -> Vec<HostKey> {
         if name.is_of_gateway() {
@@ -50,7 +72,7 @@ impl FleetState {
 
     pub(crate) fn rules(&self) -> Option<&Rules> {
         match self {
-            FleetState::Usable(_, rules, _) => Some(rules),
+            FleetState::Usable(_, rules, ..) => Some(rules),
             FleetState::Refused => None,
         }
     }
@@ -117,8 +139,7 @@ pub(crate) fn state(cluster: &ClusterState, name: &FleetName) -> Option<FleetSta
         let (bad, extra) = object.map_or((&[][..], &[][..]), |it| (&it.bad_settings, &it.spec.extra_ports));
         let rules = Rules::new(&ObjectId::new(ObjectKind::ProxyFleet, name.key().clone()), settings, bad, public);
         let public = FleetSettings { http_port: rules.http_port, https_port: rules.https_port };
-        let gateway = gateway_fleet(FleetPorts::new(ports, public, extra, global.opens_ports), &rules);
-        FleetState::Usable(ports, Arc::new(rules), Arc::new(gateway))
+        FleetState::usable(ports, rules, FleetPorts::new(ports, public, extra, global.opens_ports))
     };
     match (object.map(settings), flags) {
         (Some(Err(_)), _) => Some(FleetState::Refused),
@@ -138,8 +159,7 @@ pub(crate) fn of_template(template: &FleetTemplate) -> FleetState {
     settings.tls.default_certificate = None;
     let origin = ObjectId::new(ObjectKind::ProxyFleetTemplate, template.metadata.key.clone());
     let rules = Rules::new(&origin, settings, &template.bad_settings, DEFAULT);
-    let gateway = gateway_fleet(FleetPorts::on_request(), &rules);
-    FleetState::Usable(DEFAULT, Arc::new(rules), Arc::new(gateway))
+    FleetState::usable(DEFAULT, rules, FleetPorts::on_request())
 }
 
 /// Routes are bound by the same access control as Ingresses, or tenants could avoid it by writing a route.

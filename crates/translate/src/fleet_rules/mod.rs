@@ -4,12 +4,12 @@ mod headers;
 
 use std::sync::Arc;
 
-use config::Domain;
+use config::{Domain, Network};
 
 pub(crate) use self::headers::FleetHeaders;
 use crate::annotations::{self, Annotations, External};
 use crate::cluster::{FleetName, FleetSettings};
-use crate::model::{Finding, Reason, SecretFile};
+use crate::model::{Finding, PolicyContents, Reason, SecretFile};
 use crate::objects::{BadSetting, NamespacedName, ObjectId, ProxyFleet, ProxySettings, StringMap};
 use crate::references::files;
 use crate::references::grant::GrantView;
@@ -22,13 +22,23 @@ pub(crate) trait FleetView: GrantView {
     fn fleet(&self, name: &FleetName) -> Option<&FleetSettings>;
     /// Returns the rules of a fleet, or `None` if it is missing or rejected.
     fn rules(&self, name: &FleetName) -> Option<&Rules>;
+    /// Returns the `defaultAllowSourceRanges` of a fleet.
+    fn default_allow_list(&self, name: &FleetName) -> &[Network];
+}
+
+/// The default address lists of a fleet. They are apart from its [`Rules`], which every Ingress and route reads.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct DefaultLists {
+    /// For the Ingresses that copy the list into their own policy.
+    pub(crate) allow: Vec<Network>,
+    pub(crate) contents: PolicyContents,
 }
 
 /// The settings that apply to all Ingresses and routes of a fleet.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rules {
     /// Without `blockedSourceRanges`, which only the listeners have. Blocking an address is urgent, and a change of
-    /// these rules translates every Ingress and route again.
+    /// these rules translates every Ingress and route again. The rules of a fleet also lack its [`DefaultLists`].
     pub(crate) settings: ProxySettings,
     /// The public HTTP port.
     pub(crate) http_port: u16,
@@ -101,6 +111,13 @@ impl Rules {
             plain: Arc::new(plain),
             settings: ProxySettings { blocked_source_ranges: Vec::new(), ..settings },
         }
+    }
+
+    /// Removes the addresses of the default lists, so that only the presence of each list remains.
+    pub(crate) fn take_default_lists(&mut self) -> DefaultLists {
+        self.settings.default_deny_source_ranges = Vec::new();
+        let allow = std::mem::take(&mut self.settings.default_allow_source_ranges);
+        DefaultLists { allow, contents: self.policies.take_lists() }
     }
 
     /// Returns whether `crossNamespacePaths` lets namespaces that nobody has named add paths to a host.

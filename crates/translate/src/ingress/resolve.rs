@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use config::{
-    AuthExemption, BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, Level, PolicyBody, PoolName,
-    Template,
+    AuthExemption, BasicAuth, CertificateName, ClientAuth, Domain, ExternalAuth, Leaf, Level, Network, PolicyBody,
+    PoolName, Template,
 };
 
 use super::parse::Parsed;
@@ -242,12 +242,10 @@ impl<'a> Resolver<'a> {
 
     fn policies(&mut self) {
         let access = &self.parsed.annotations.access;
-        let usual = &self.settings.default_allow_source_ranges;
-        let copied = || (access.address_suffices() && !usual.is_empty()).then(|| usual.clone());
         let mut shared = SharedResources::default();
         let mut body = PolicyBody {
             deny: access.deny.clone().unwrap_or_default(),
-            allow: access.allow.clone().or_else(copied),
+            allow: access.allow.clone().or_else(|| self.copied_allow_list()),
             limits: access.limits.clone(),
             cors: access.cors.clone(),
             basic: self.of("auth-secret", &access.basic, |resolver, basic| resolver.basic(basic, &mut shared)),
@@ -260,6 +258,15 @@ impl<'a> Resolver<'a> {
         if body != PolicyBody::default() {
             self.found.policy = self.policy(body, shared);
         }
+    }
+
+    /// Returns the fleet's allow list if it moves into the policy of the Ingress.
+    fn copied_allow_list(&self) -> Option<Vec<Network>> {
+        if !self.parsed.annotations.access.address_suffices() {
+            return None;
+        }
+        let list = self.view.default_allow_list(self.parsed.fleet.as_ref()?);
+        (!list.is_empty()).then(|| list.to_vec())
     }
 
     fn policy(&mut self, body: PolicyBody, shared: SharedResources) -> Option<Policy> {

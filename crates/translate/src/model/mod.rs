@@ -21,5 +21,5 @@ pub(crate) use host::{Claimant, HostClaim, HostKey, HostPorts, wildcard_of};
 pub use infrastructure::{GatewayPort, GatewayService, Infrastructure};
 pub use message::Message;
 pub use reason::{ConditionReason, Impact, Reason};
-pub(crate) use shared::{ServicePool, SharedResources};
+pub(crate) use shared::{PolicyContents, ServicePool, SharedResources};
 pub use translation::{BackendRef, Delta, FleetConfig, FleetDelta, Members, Translation};

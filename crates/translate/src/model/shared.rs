@@ -1,5 +1,8 @@
 //! A shared resource exists once per fleet, for as long as any unit refers to it.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use config::{CertificateName, Kind, MemberSetName, Resource, ResourceId, SecretDigest};
 
 use super::{BackendRef, Members};
@@ -13,6 +16,10 @@ pub(crate) struct SharedResources {
     pub(crate) extras: Option<Box<Extras>>,
 }
 
+/// The resource and the secret files of each policy that many objects may use. Its users hold only its ID, so they are
+/// not translated again when an address or a password changes.
+pub(crate) type PolicyContents = BTreeMap<ResourceId, Arc<SharedResources>>;
+
 /// A pool that tracks the endpoints of a Service port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ServicePool {
@@ -25,6 +32,8 @@ pub(crate) struct ServicePool {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Extras {
     pub(crate) certificates: SmallSet<CertificateName>,
+    /// The keys of [`PolicyContents`].
+    pub(crate) policies: SmallSet<ResourceId>,
     pub(crate) resources: SmallMap<ResourceId, Resource>,
     pub(crate) files: SmallMap<SecretDigest, SecretBytes>,
     /// Member sets that do not track endpoints.
@@ -49,11 +58,24 @@ impl SharedResources {
         self.extras.get_or_insert_default().sets.insert(name, members);
     }
 
+    /// Moves the resource of a policy and all secret files to `contents`, and keeps a reference to them.
+    pub(crate) fn move_policy(&mut self, id: ResourceId, contents: &mut PolicyContents) {
+        let own = self.extras.get_or_insert_default();
+        let mut moved = Extras { files: std::mem::take(&mut own.files), ..Extras::default() };
+        if let Some(resource) = own.resources.remove(&id) {
+            moved.resources.insert(id.clone(), resource);
+        }
+
+        own.policies.insert(id.clone(), ());
+        contents.insert(id, Arc::new(SharedResources { extras: Some(Box::new(moved)), ..SharedResources::default() }));
+    }
+
     pub(crate) fn extend(&mut self, other: &SharedResources) {
         copy(&mut self.pools, &other.pools);
         if let Some(other) = &other.extras {
             let own = self.extras.get_or_insert_default();
             copy(&mut own.certificates, &other.certificates);
+            copy(&mut own.policies, &other.policies);
             copy(&mut own.resources, &other.resources);
             copy(&mut own.files, &other.files);
             copy(&mut own.sets, &other.sets);
@@ -66,7 +88,8 @@ impl SharedResources {
         let pools = plain.map(|pool| ResourceId { kind: Kind::Pool, name: pool.backend.plain_pool().to_name() });
         pools.chain(self.extras.iter().flat_map(|extras| {
             let id = |name: &CertificateName| ResourceId { kind: Kind::Certificate, name: name.to_name() };
-            extras.certificates.keys().map(id).chain(extras.resources.keys().cloned())
+            let others = extras.policies.keys().chain(extras.resources.keys());
+            extras.certificates.keys().map(id).chain(others.cloned())
         }))
     }
 }

@@ -2,7 +2,7 @@
 
 use config::{Body, Disabled, Envelope, Kind, ObjectRef, PolicyBody, PolicyName, ResourceId, State};
 
-use crate::model::SharedResources;
+use crate::model::{PolicyContents, SharedResources};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Policy {
@@ -46,6 +46,11 @@ impl Policy {
         let mut shared = SharedResources::default();
         shared.resource(Envelope::without_body(id, vec![origin.clone()], None, reason));
         Policy { name, has_auth: false, has_ext_authz: false, requires_http: false, shared }
+    }
+
+    /// Moves what only the proxies read to `contents`. The unit that owns the policy must store them.
+    pub(crate) fn move_contents(&mut self, contents: &mut PolicyContents) {
+        self.shared.move_policy(ResourceId { kind: Kind::Policy, name: self.name.to_name() }, contents);
     }
 }
 

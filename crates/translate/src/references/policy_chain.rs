@@ -6,7 +6,7 @@ use super::policy::Policy;
 use super::pool::Server;
 use super::route_policy::Compiled;
 use super::subrequest::fleet_pool;
-use crate::model::SharedResources;
+use crate::model::{PolicyContents, SharedResources};
 use crate::objects::{ProxySettings, deny_user_agents};
 
 /// The policies of a fleet. They are separate resources, so `satisfy: any` on a route cannot bypass them.
@@ -49,6 +49,15 @@ impl FleetPolicies {
             user_agents: make("fleet-agents", user_agents, SharedResources::default()),
             auth: make(PolicyName::GLOBAL_AUTH, PolicyBody { external, ..PolicyBody::default() }, shared),
         }
+    }
+
+    /// Takes the contents of the deny list and the allow list.
+    pub(crate) fn take_lists(&mut self) -> PolicyContents {
+        let mut contents = PolicyContents::new();
+        for policy in self.deny.iter_mut().chain(&mut self.allow) {
+            policy.move_contents(&mut contents);
+        }
+        contents
     }
 
     /// Returns whether the fleet has `globalAuth`.

@@ -21,9 +21,12 @@ use self::compile::ReferencedFiles;
 use self::references::FileReader;
 pub(crate) use self::references::PolicyReferences;
 use crate::model::{
-    ConditionReason, Draft, DraftParts, Finding, GatewayStatus, ParentDraft, Reason, Served, condition, shorten,
+    ConditionReason, Draft, DraftParts, Finding, GatewayStatus, ParentDraft, PolicyContents, Reason, Served, condition,
+    shorten,
 };
-use crate::objects::{DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId};
+use crate::objects::{
+    DecodedRoutePolicy, GatewayObject, GatewayObjectSpec, NamespacedName, Object, ObjectId, RoutePolicySpec,
+};
 use crate::references::grant::{GrantView, Referrer};
 use crate::references::route_policy::{Compiled, RoutePolicy, TargetPolicies, redirect_uri_note};
 use crate::references::subrequest::SubrequestTarget;
@@ -45,15 +48,28 @@ pub(crate) struct NamespacePolicies {
     pub(crate) by_name: BTreeMap<NamespacedName, Arc<RoutePolicy>>,
     pub(crate) by_target: BTreeMap<ObjectId, TargetPolicies>,
     pub(crate) drafts: BTreeMap<ObjectId, Arc<Draft>>,
-    compilations: BTreeMap<NamespacedName, Compilation>,
+    pub(crate) contents: PolicyContents,
+    compilations: BTreeMap<NamespacedName, Arc<Compilation>>,
 }
 
 /// The result of the compiler with its inputs, so that a change of one policy does not compile the others again.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Compilation {
     object: Arc<Object>,
     files: ReferencedFiles,
     result: Result<Arc<Compiled>, Finding<ConditionReason>>,
+    contents: PolicyContents,
+}
+
+impl Compilation {
+    fn new(object: &Arc<Object>, spec: &RoutePolicySpec, files: ReferencedFiles) -> Compilation {
+        let mut result = compile::compile(&object.id(), spec, &files);
+        let mut contents = PolicyContents::new();
+        if let Ok(Compiled { resource: Some(policy), .. }) = &mut result {
+            policy.move_contents(&mut contents);
+        }
+        Compilation { object: Arc::clone(object), files, result: result.map(Arc::new), contents }
+    }
 }
 
 /// Returns the parts of an object if it is a RoutePolicy.
@@ -98,11 +114,9 @@ pub(crate) fn build(
         let own = check_decoded(whole, policy, total_bytes).and(check_regexes(regex_bytes)).and_then(|()| {
             let old = previous.and_then(|previous| previous.compilations.get(key));
             let old = old.filter(|old| Arc::ptr_eq(&old.object, object) && old.files == files);
-            let result = match old {
-                Some(old) => old.result.clone(),
-                None => compile::compile(&object.id(), spec, &files).map(Arc::new),
-            };
-            let compilation = Compilation { object: Arc::clone(object), files, result: result.clone() };
+            let compilation = old.cloned().unwrap_or_else(|| Arc::new(Compilation::new(object, spec, files)));
+            let result = compilation.result.clone();
+            all.contents.extend(compilation.contents.clone());
             all.compilations.insert(key.clone(), compilation);
             // The regexes of an invalid policy may have been compiled too.
             regex_bytes += result.as_ref().map_or_else(|_| cost::policy_regexes(spec) as usize, |it| it.regex_bytes);

@@ -24,6 +24,8 @@ pub(crate) enum Key {
     Consent(FleetName),
     /// The ports and rules of a fleet.
     Fleet(FleetName),
+    /// The addresses in the `defaultAllowSourceRanges` of a fleet.
+    DefaultAllowList(FleetName),
     Ingress(NamespacedName),
     Class(CompactString),
     DefaultClass,
@@ -38,7 +40,7 @@ pub(crate) enum Key {
     Certificate(NamespacedName),
     /// The password files and CA bundle in a Secret.
     Files(NamespacedName),
-    /// A compiled RoutePolicy.
+    /// A compiled RoutePolicy, without its [contents](crate::model::PolicyContents).
     RoutePolicy(NamespacedName),
     /// The RoutePolicies whose `targetRefs` name an object.
     PoliciesOf(ObjectId),
@@ -107,6 +109,7 @@ impl Key {
             | Key::Placement(_)
             | Key::Consent(_)
             | Key::Fleet(_)
+            | Key::DefaultAllowList(_)
             | Key::Ingress(_)
             | Key::Class(_)
             | Key::DefaultClass

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use compact_str::CompactString;
-use config::{ListenerName, ResourceId};
+use config::{ListenerName, ResourceId, TypedName};
 
 use super::Key;
 use super::gateway_results::GatewayStages;
@@ -17,7 +17,7 @@ use crate::ingress::output::Output;
 use crate::ingress::parse::Parsed;
 use crate::ingress::path_claims::PathClaims;
 use crate::ingress::tls::TlsChoices;
-use crate::model::{BackendRef, HostKey, Members};
+use crate::model::{BackendRef, HostKey, Members, SharedResources};
 use crate::objects::NamespacedName;
 use crate::owner_table::Scope;
 use crate::references::backend::BackendState;
@@ -93,6 +93,15 @@ impl Stages {
     /// Returns the sets that are derived from a Service port, if there are any.
     pub(crate) fn derived(&self, BackendRef { service, port, transport }: &BackendRef) -> Option<&DerivedSets> {
         self.backends.get(service)?.derived.get(&(*transport, *port))
+    }
+
+    /// Returns the contents of a RoutePolicy, or of a default list of `fleet`.
+    pub(crate) fn policy_contents(&self, fleet: &FleetName, id: &ResourceId) -> Option<&Arc<SharedResources>> {
+        if let Some(contents) = self.fleets.get(fleet)?.default_lists()?.contents.get(id) {
+            return Some(contents);
+        }
+        let Ok(TypedName::Policy(name)) = TypedName::of(id) else { return None };
+        self.route_policies.get(&name.namespace.into())?.contents.get(id)
     }
 
     pub(crate) fn parsed(&self, key: &NamespacedName) -> Option<&Arc<Parsed>> {

@@ -85,6 +85,7 @@ impl Key {
             Key::FleetTemplate(_)
             | Key::Placement(_)
             | Key::Fleet(_)
+            | Key::DefaultAllowList(_)
             | Key::Class(_)
             | Key::DefaultClass
             | Key::Secret(_)
@@ -122,7 +123,7 @@ impl Key {
             Key::Files(_) | Key::ConfigMap(_) | Key::Coverage(_) | Key::LoginHost(_) => true,
             Key::GatewayClass(_) | Key::Namespace(_) | Key::Grants(_) | Key::Addresses(_) | Key::Parent(_) => true,
             Key::ClientCertificate(_) | Key::FleetTemplate(_) | Key::Ports(_) => true,
-            Key::RoutePolicy(_) => true,
+            Key::RoutePolicy(_) | Key::DefaultAllowList(_) => true,
             // Ingresses are found through their classes, and routes through their parents.
             Key::Fleet(_) => matches!(reader, Unit::Parent(_) | Unit::ClassStatus(_) | Unit::Challenge(_)),
             Key::Host(_) => matches!(reader, Unit::Alias(_)),
@@ -292,6 +293,9 @@ fn tls_reads(stages: &Stages, key: &NamespacedName) -> Vec<Key> {
     keys.extend(parsed.grantable_secrets().filter_map(|(from, secret)| Key::grants_for(from, secret)));
     keys.extend(parsed.fleet.clone().map(Key::Fleet));
     keys.extend(annotation_reads(parsed));
+    if parsed.annotations.access.address_suffices() {
+        keys.extend(parsed.fleet.clone().map(Key::DefaultAllowList));
+    }
     if !parsed.canary_routes.is_empty() || parsed.annotations.routing.passthrough {
         keys.extend(parsed.services().flat_map(target_reads));
     }

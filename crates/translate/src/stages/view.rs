@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use config::{Domain, Level, Resource};
+use config::{Domain, Level, Network, Resource};
 
 use super::{Key, Stages, Unit};
 use crate::cluster::{ClusterState, FleetName, FleetSettings, Settings};
@@ -192,6 +192,11 @@ impl FleetView for View<'_> {
 
     fn rules(&self, name: &FleetName) -> Option<&Rules> {
         self.fleet_state(name)?.rules()
+    }
+
+    fn default_allow_list(&self, name: &FleetName) -> &[Network] {
+        self.reads(|| Key::DefaultAllowList(name.clone()));
+        self.stages.fleets.get(name).map_or(&[], FleetState::default_allow_list)
     }
 }
 

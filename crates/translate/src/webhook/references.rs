@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use config::Domain;
+use config::{Domain, Network};
 
 use super::{MESSAGES_MAX, served};
 use crate::cluster::{FleetName, FleetSettings, Settings};
@@ -290,5 +290,9 @@ impl FleetView for View<'_> {
 
     fn rules(&self, _: &FleetName) -> Option<&Rules> {
         self.fleet.rules()
+    }
+
+    fn default_allow_list(&self, _: &FleetName) -> &[Network] {
+        self.fleet.default_allow_list()
     }
 }

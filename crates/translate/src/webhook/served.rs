@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use config::Network;
+
 use crate::cluster::{FleetName, FleetSettings};
 use crate::fleet::FleetState;
 
@@ -85,5 +87,9 @@ impl FleetView for OnlyFleet<'_> {
 
     fn rules(&self, _: &FleetName) -> Option<&Rules> {
         self.0.rules()
+    }
+
+    fn default_allow_list(&self, _: &FleetName) -> &[Network] {
+        self.0.default_allow_list()
     }
 }

@@ -19,6 +19,7 @@ mod previous_release;
 mod public_addresses;
 mod route_policies;
 mod scale;
+mod shared_policies;
 mod stories;
 mod support;
 mod webhook;

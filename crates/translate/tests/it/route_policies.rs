@@ -364,7 +364,7 @@ fn the_newest_policies_above_a_size_limit_are_too_large_and_keep_their_targets()
 }
 
 #[test]
-fn editing_a_policy_resends_only_the_policy_and_reruns_only_its_users() {
+fn editing_a_policy_resends_only_the_policy_and_reruns_no_user_of_another() {
     let allow = |range: &str| json!({"allowSourceRanges": [range]});
     let costs = [2, 50].map(|count| {
         let others = (0..count).map(|number| ingress(&format!("i{number}"), &json!({POLICY: "other"})));

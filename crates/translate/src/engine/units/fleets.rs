@@ -34,6 +34,18 @@ impl Engine {
         if old == new {
             return;
         }
+
+        let lists = new.as_ref().and_then(FleetState::default_lists);
+        for id in lists.into_iter().flat_map(|lists| lists.contents.keys()) {
+            self.refcounts.policy_changed(id);
+        }
+        if old.as_ref().map(FleetState::default_allow_list) != new.as_ref().map(FleetState::default_allow_list) {
+            self.invalidate(&Key::DefaultAllowList(name.clone()));
+        }
+        if old.as_ref().zip(new.as_ref()).is_some_and(|(old, new)| old.equals_except_addresses(new)) {
+            return;
+        }
+
         self.queue.extend(old.iter().chain(&new).flat_map(|state| state.assigned_hosts(name)).map(Unit::host));
         if !name.is_of_gateway() {
             // The settings say how long a released host stays reserved.

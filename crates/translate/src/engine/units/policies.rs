@@ -40,6 +40,9 @@ impl Engine {
         for target in changed(&old.by_target, &new.by_target) {
             self.invalidate(&Key::PoliciesOf(target.clone()));
         }
+        for id in changed(&old.contents, &new.contents) {
+            self.refcounts.policy_changed(id);
+        }
         if !new.by_name.is_empty() {
             self.stages.route_policies.insert(namespace.into(), new);
         }
