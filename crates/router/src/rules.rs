@@ -73,19 +73,21 @@ impl Rules {
         Ok(Rules(rules.collect::<Result<_, _>>()?))
     }
 
-    /// Returns a bit for each rule that tests a header, unless it only rejects the clients that send the header.
+    /// Returns each header that a rule tests, with the index of the rule, unless the rule only rejects the clients that
+    /// send the header.
+    pub(crate) fn tested_headers(&self) -> impl Iterator<Item = (usize, &HeaderName)> {
+        self.0.iter().enumerate().take(RULES_MAX).flat_map(|(index, rule)| {
+            rule.conditions.iter().filter_map(move |condition| match &condition.test {
+                Test::Header(name, _) if !(rule.rejects && condition.tests_presence) => Some((index, name)),
+                _ => None,
+            })
+        })
+    }
+
+    /// Returns a bit for each rule that has `header` among its [tested headers](Rules::tested_headers).
     pub(crate) fn testing_value_of(&self, header: &HeaderName) -> u64 {
-        let mut rules = 0;
-        for (index, rule) in self.0.iter().enumerate().take(RULES_MAX) {
-            let tests_value = |condition: &Condition| match &condition.test {
-                Test::Header(name, _) => is_alias(name, header) && !(rule.rejects && condition.tests_presence),
-                _ => false,
-            };
-            if rule.conditions.iter().any(tests_value) {
-                rules |= 1 << index;
-            }
-        }
-        rules
+        let testing = self.tested_headers().filter(|(_, name)| is_alias(name, header));
+        testing.fold(0, |rules, (index, _)| rules | (1 << index))
     }
 
     /// Returns the index of the first rule in `range` that matches. `headers_of` gives each rule its headers. As in

@@ -76,6 +76,13 @@ pub struct RouteChecks<P> {
     repeated_rules: Box<[RepeatedRule]>,
 }
 
+/// Not derived, because that would require `P: Clone`.
+impl<P> Clone for RouteChecks<P> {
+    fn clone(&self) -> RouteChecks<P> {
+        self.with_policies(self.policies.clone())
+    }
+}
+
 impl<P> RouteChecks<P> {
     /// Builds the checks. `live` returns a policy if it is live; otherwise the route fails closed.
     pub fn new(route: &RouteAction, live: impl FnMut(&PolicyName) -> Option<Arc<Policy<P>>>) -> RouteChecks<P> {
@@ -106,9 +113,26 @@ impl<P> RouteChecks<P> {
             deferred_rules: Box::default(),
             repeated_rules: Box::default(),
         };
+        // `Policy::can_replace` must compare everything that these two read of a policy.
         checks.deferred_rules = (0..checks.policies().len()).filter_map(|at| checks.find_deferred_rules(at)).collect();
         checks.repeated_rules = (0..checks.policies().len()).flat_map(|at| checks.find_repeated_rules(at)).collect();
         checks
+    }
+
+    /// Returns the checks with other versions of their policies, each of which [can replace](Policy::can_replace) the
+    /// one that the checks were built with. With `None`, the route fails closed.
+    #[must_use]
+    pub fn with_policies(&self, policies: Option<Box<[Arc<Policy<P>>]>>) -> RouteChecks<P> {
+        RouteChecks {
+            to_https: self.to_https.clone(),
+            tls_only: self.tls_only,
+            shared_host: self.shared_host,
+            destination: self.destination,
+            policies,
+            auth_exemptions: self.auth_exemptions.clone(),
+            deferred_rules: self.deferred_rules.clone(),
+            repeated_rules: self.repeated_rules.clone(),
+        }
     }
 
     /// Returns whether all policies are live.

@@ -71,6 +71,13 @@ impl<P> Policy<P> {
         &self.name
     }
 
+    /// Returns whether checks that were built with `old` are also correct [with](super::RouteChecks::with_policies) this
+    /// policy. They have recorded which rules wait for which identity headers.
+    pub fn can_replace(&self, old: &Policy<P>) -> bool {
+        let [tested, tested_before] = [self, old].map(|policy| policy.rules.iter().flat_map(Rules::tested_headers));
+        self.name == old.name && self.identity_headers == old.identity_headers && tested.eq(tested_before)
+    }
+
     /// Returns the CORS settings.
     pub fn cors(&self) -> Option<&Cors> {
         self.cors.as_deref()

@@ -30,15 +30,17 @@ pub(crate) async fn cpu(case: &Case, numbers: Range<usize>) -> Duration {
         let info = source.request_info(&head, head.uri.path(), None, &budget);
         let host = snapshot.router.find_host(ListenerName::tcp(port), info.host).unwrap();
         let found = host.route(info.method, info.path, info.headers, head.uri.query(), &budget).unwrap().unwrap();
-        let mut evaluation = PolicyEvaluation::new(&scalwsd::snapshot::route::of(&found).unwrap().checks, info.headers);
+        let checks = scalwsd::snapshot::route::of(&found).unwrap().checks.bind(&snapshot.policies);
+        let mut evaluation = PolicyEvaluation::new(&checks, info.headers);
         let admitted = evaluation
             .decide(
                 &PolicyInput {
                     info,
                     source: &source,
                     host: &host,
+                    policies: &snapshot.policies,
                     fragment: found.fragment.name(),
-                    route: scalwsd::snapshot::route::id(&found),
+                    route: scalwsd::snapshot::route::id(&found, &checks),
                     responder: None,
                     has_http2_backend: false,
                     rewrites_path: false,

@@ -197,7 +197,7 @@ impl Handler {
         source.subrequests = &subrequests;
 
         // These read the client's headers, so they come before the action, which moves them into the upstream request.
-        let mut evaluation = PolicyEvaluation::new(&routed.route.checks, &head.headers);
+        let mut evaluation = PolicyEvaluation::new(&routed.checks, &head.headers);
         let computed = {
             let info = source.request_info(head, &routed.path, None, &budget);
             ComputedHeaders::expand(&info, &evaluation, &mut decoration, charge)
@@ -364,7 +364,7 @@ async fn admit(
     record: &mut RequestRecord,
     charge: &Charge,
 ) -> Result<Option<Reservation>, Denial> {
-    let Routed { route, found, path, .. } = routed;
+    let Routed { route, checks, found, path, .. } = routed;
     let info = source.request_info(head, path, found.captures.as_ref(), routed.budget);
     evaluation.expand_response_headers(&info);
     routed.budget.check()?;
@@ -383,8 +383,9 @@ async fn admit(
         info,
         source,
         host: routed.host,
+        policies: routed.policies,
         fragment,
-        route: route::id(found),
+        route: route::id(found, checks),
         responder: routed.responder,
         has_http2_backend: head.version == Version::HTTP_2 && route.has_http2_backend(),
         rewrites_path,
@@ -394,7 +395,7 @@ async fn admit(
     };
 
     // `None` means that the request was evicted.
-    let decided = if route.checks.policies().is_empty() {
+    let decided = if checks.policies().is_empty() {
         // Nothing waits, so an eviction has nothing to interrupt.
         Some(evaluation.decide(&request, body, &mut record.slots).await)
     } else {

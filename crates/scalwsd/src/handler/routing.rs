@@ -1,5 +1,6 @@
 //! Supplies [`router::find_route`] with the state of the proxy, and responds to the requests that get no route.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use router::{Access, EarlyResponse, Found, Fragment, IncomingRequest, MatchBudge
 
 use crate::forward::{denied, fixed_response, local_response};
 use crate::peer::Peer;
+use crate::policy::{PolicyTable, RouteChecks};
 use crate::protocol::body::ResponseBody;
 use crate::protocol::validate::Rejection;
 use crate::snapshot::route::{self, Route, Routes};
@@ -21,6 +23,9 @@ use crate::tls::client_auth::{self, ClientAuth, ClientAuthResult};
 pub(super) struct Routed<'a> {
     pub(super) host: &'a MatchedHost<'a>,
     pub(super) route: &'a Route,
+    /// The checks of `route`, bound to `policies`.
+    pub(super) checks: Cow<'a, RouteChecks>,
+    pub(super) policies: &'a PolicyTable,
     pub(super) found: Found<'a, Routes>,
     pub(super) responder: Option<Responder<'a>>,
     pub(super) logins: ListenerLogins<'a>,
@@ -102,9 +107,11 @@ pub(super) fn route<'a>(
     }
     record.series = Some(Arc::clone(found.fragment.payload().series.local()));
     let route = route::of(&found).ok_or(EarlyResponse::RouteNotLive)?;
+    let policies = &snapshot.policies;
+    let checks = route.checks.bind(policies);
     let responder = snapshot.assigned_hosts.as_deref().map(|assigned| Responder::of(assigned, found.fragment));
     let logins = ListenerLogins { snapshot, listener: peer.listener };
-    Ok(Routed { host, route, found, responder, logins, path, client_auth: state.client_auth, budget })
+    Ok(Routed { host, route, checks, policies, found, responder, logins, path, client_auth: state.client_auth, budget })
 }
 
 struct ProxyState<'a, 't> {
@@ -144,7 +151,7 @@ impl router::Environment<Routes, Host> for ProxyState<'_, '_> {
     }
 
     fn access(&self, fragment: &Fragment<Routes>, claim: usize) -> Option<Access> {
-        route::access(fragment, claim)
+        route::access(fragment, claim, &self.snapshot.policies)
     }
 }
 

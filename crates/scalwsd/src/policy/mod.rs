@@ -14,12 +14,14 @@ mod logins;
 mod oidc;
 mod rate_limit_store;
 mod remote;
+mod table;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use config::{AssignedHosts, Authentication, LoginExceptions, Name, PolicyBody, PolicyName};
+use config::{AssignedHosts, Authentication, LoginExceptions, Name, PolicyBody, PolicyName, RouteAction};
 use http::{HeaderName, Request};
 use router::{RequestInfo, Responder};
 
@@ -38,10 +40,15 @@ pub(crate) use self::oidc::LoginRequest;
 use self::oidc::{KeyChanges, MetadataCaches, Oidc};
 pub use self::oidc::{LoginCookies, LoginLookup, Refreshes};
 pub use self::rate_limit_store::{RateLimitStore, StoreSettings};
+pub(crate) use self::table::PolicyHandle;
+pub use self::table::{PolicyTable, UnboundChecks};
 use crate::budget::Charge;
 use crate::protocol::headers::RequestSource;
 use crate::resource::{Fault, Keys};
 use crate::upstream::{Pool, Pools};
+
+/// The number of policies that this process has built.
+static BUILDS: AtomicU64 = AtomicU64::new(0);
 
 /// A live policy.
 pub type Policy = router::Policy<PolicyState>;
@@ -52,6 +59,8 @@ pub type RouteChecks = router::RouteChecks<PolicyState>;
 /// The parts of a policy that the router leaves to the proxy.
 #[derive(Debug)]
 pub struct PolicyState {
+    /// Greater than that of every policy that was built before.
+    pub(crate) build: u64,
     authenticators: Box<[Authenticator]>,
     limits: Option<Box<Limits>>,
     cors: Option<Box<Cors>>,
@@ -95,7 +104,8 @@ impl Authenticator {
 /// The live policies, and the state that survives their rebuilds.
 #[derive(Debug, Default)]
 pub struct Policies {
-    live: BTreeMap<Name, Arc<Policy>>,
+    handles: BTreeMap<Name, PolicyHandle>,
+    pub(crate) table: PolicyTable,
     counters: Arc<Counters>,
     auth_responses: Arc<ResponseStore>,
     verifiers: Verifiers,
@@ -110,7 +120,23 @@ pub struct Policies {
 impl Policies {
     /// Returns a policy if it is live.
     pub fn get(&self, name: &PolicyName) -> Option<Arc<Policy>> {
-        self.live.get(&name.to_name()).cloned()
+        self.table.get(self.handle(&name.to_name())?)
+    }
+
+    /// Returns the handle of a policy if it is live. While the handle stays the same, its routes need no rebuild.
+    pub(crate) fn handle(&self, name: &Name) -> Option<&PolicyHandle> {
+        self.handles.get(name)
+    }
+
+    /// Builds the checks of a route.
+    pub(crate) fn checks(&self, route: &RouteAction) -> UnboundChecks {
+        let mut handles = Vec::with_capacity(route.policies.len());
+        let checks = RouteChecks::new(route, |name| {
+            let handle = self.handle(&name.to_name())?;
+            handles.push(handle.clone());
+            self.table.get(handle)
+        });
+        UnboundChecks::new(checks, handles)
     }
 
     pub(crate) fn assigned_hosts(&self) -> Option<Arc<AssignedHosts>> {
@@ -135,8 +161,8 @@ impl Policies {
             return Ok(());
         }
 
-        // Keeps the login and key caches alive until the new policy references them.
-        let _before = self.get(name);
+        // This also keeps the login and key caches alive until the new policy references them.
+        let before = self.get(name).zip(self.handle(&name.to_name()).cloned());
         self.remove(name);
 
         let mut authenticators = Vec::new();
@@ -162,32 +188,43 @@ impl Policies {
 
         let limits = body.limits.as_ref().map(|limits| Limits::build(name, limits, &self.counters, store));
         let state = PolicyState {
+            build: BUILDS.fetch_add(1, Ordering::Relaxed),
             authenticators: authenticators.into(),
             limits: limits.transpose()?.map(Box::new),
             cors: body.cors.as_ref().map(Cors::build).transpose()?.map(Box::new),
             headers: HeaderChanges::build(body, keys)?.map(Box::new),
         };
         let policy = Arc::new(Policy::new(name, body, state).map_err(Fault::invalid)?);
+
+        let handle = match before {
+            Some((old, handle)) if policy.can_replace(&old) => handle,
+            _ => PolicyHandle::of(&policy),
+        };
         self.logins.add(&policy);
-        self.live.insert(name.to_name(), policy);
+        self.table.insert(&handle, policy);
+        self.handles.insert(name.to_name(), handle);
         Ok(())
     }
 
     pub(crate) fn remove(&mut self, name: &PolicyName) {
         let name = name.to_name();
-        self.live.remove(&name);
+        if let Some(handle) = self.handles.remove(&name) {
+            self.table.remove(&handle);
+        }
         self.logins.remove(&name);
         self.assigned_hosts.take_if(|(carrier, _)| *carrier == name);
     }
 }
 
-/// Identifies one match of one build of a fragment.
+/// Identifies one match of one build of a fragment and of its policies.
 #[derive(Clone, Copy, Debug)]
 pub struct RouteId {
     /// The build of the fragment.
     pub build: u64,
     /// The index of the match.
     pub claim: usize,
+    /// The latest build among the policies of the route, or 0 without any.
+    pub policy_build: u64,
 }
 
 /// The input to policy evaluation.
@@ -198,6 +235,8 @@ pub struct PolicyInput<'a> {
     pub source: &'a RequestSource<'a>,
     /// The host's routes, used when the authentication service is on the same host.
     pub host: &'a dyn SubrequestRouter,
+    /// The policies of the same snapshot as `host`.
+    pub policies: &'a PolicyTable,
     /// The name of the route's fragment.
     pub fragment: &'a Name,
     /// The route that the request has matched.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use config::{AssignedHosts, HostOptions, ListenerName};
 
-use crate::policy::Logins;
+use crate::policy::{Logins, PolicyTable};
 use crate::tls::Termination;
 use crate::tls::certificate::Candidates;
 use crate::tls::client_auth::ClientAuth;
@@ -95,6 +95,8 @@ pub struct Snapshot {
     pub listeners: BTreeMap<ListenerName, Arc<Listener>>,
     /// The responses to ACME challenges.
     pub challenges: Challenges,
+    /// The policies that the routes refer to.
+    pub policies: PolicyTable,
     /// The policies with an OIDC login.
     pub logins: Logins,
     /// `None` without a controller, or with one of the previous release.

@@ -13,7 +13,7 @@ use router::{Access, Fragment, RequestInfo, Responder};
 
 use super::MatchedHost;
 use crate::forward::{Forward, Shares};
-use crate::policy::{Policies, PolicyInput, RouteChecks, RouteId, SubrequestRouter};
+use crate::policy::{Policies, PolicyInput, PolicyTable, RouteChecks, RouteId, SubrequestRouter, UnboundChecks};
 use crate::protocol::final_status;
 use crate::protocol::headers::HeaderEdits;
 use crate::telemetry::route_metrics::FragmentSeries;
@@ -42,7 +42,7 @@ impl Routes {
 #[derive(Debug)]
 pub struct Route {
     /// What a request must pass.
-    pub checks: RouteChecks,
+    pub checks: UnboundChecks,
     /// The action for allowed requests.
     pub action: Action,
     /// Changes to the response headers.
@@ -115,13 +115,14 @@ pub fn of<'t>(found: &router::Found<'t, Routes>) -> Option<&'t Arc<Route>> {
 }
 
 /// Returns what tells a match apart from every other that this process has loaded.
-pub fn id(found: &router::Found<'_, Routes>) -> RouteId {
-    RouteId { build: found.fragment.payload().build, claim: found.claim }
+pub fn id(found: &router::Found<'_, Routes>, checks: &RouteChecks) -> RouteId {
+    let policy_build = checks.policies().iter().map(|policy| policy.payload.build).max().unwrap_or(0);
+    RouteId { build: found.fragment.payload().build, claim: found.claim, policy_build }
 }
 
 /// Returns what the route of a match requires of a request, or `None` if it serves none.
-pub fn access(fragment: &Fragment<Routes>, claim: usize) -> Option<Access> {
-    fragment.payload().by_claim.as_ref()?.get(claim)?.checks.access()
+pub fn access(fragment: &Fragment<Routes>, claim: usize, policies: &PolicyTable) -> Option<Access> {
+    fragment.payload().by_claim.as_ref()?.get(claim)?.checks.bind(policies).access()
 }
 
 /// Builds a fragment's routes. A route returns 503 if its pool or one of its policies is not live.
@@ -155,7 +156,7 @@ pub fn build(
 /// # Errors
 /// Fails if the action is invalid.
 pub fn build_one(route: &RouteAction, pools: &Pools, policies: &Policies) -> Result<Route, String> {
-    let checks = RouteChecks::new(route, |name| policies.get(name));
+    let checks = policies.checks(route);
     let action = match &route.action {
         _ if !checks.is_live() => Action::Unavailable,
         config::Action::RedirectTo { status: code, url } => {
@@ -199,7 +200,8 @@ impl SubrequestRouter for MatchedHost<'_> {
         if route.checks.is_on_shared_host() || !original.responder.is_none_or(is_trusted) {
             return Err(router::EarlyResponse::SharedHost.to_string());
         }
-        let admits = |client| route.checks.admits_subrequest(&RequestInfo { client, ..*info }, authorized_by);
+        let checks = route.checks.bind(original.policies);
+        let admits = |client| checks.admits_subrequest(&RequestInfo { client, ..*info }, authorized_by);
         if !original.source.clients().all(admits) {
             return Err(
                 "the route to the service requires credentials, denies the client address or has a rule that matches"

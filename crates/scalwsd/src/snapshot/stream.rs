@@ -9,6 +9,7 @@ use router::{Fragment, Networks, Reason, Responder};
 
 use super::route::{Action, Route, Routes, StreamAction};
 use super::{Handshake, Host, Listener, Protocol, Snapshot};
+use crate::policy::PolicyTable;
 use crate::protocol::headers::subrequest::TlsMark;
 use crate::telemetry::route_metrics::Series;
 use crate::upstream::{Pool, SendError};
@@ -55,6 +56,7 @@ pub(crate) struct StreamRoute<'a> {
     pub(crate) route: &'a Arc<Route>,
     action: &'a StreamAction,
     blocked: &'a Networks,
+    policies: &'a PolicyTable,
     /// `None` for a host that has a single pool instead of routes.
     pub(crate) fragment: Option<&'a Fragment<Routes>>,
     responder: Option<Responder<'a>>,
@@ -97,7 +99,7 @@ impl Snapshot {
         match (protocol, server_name, state.and_then(Host::handshake)) {
             _ if matches!(state, Some(Host::NotLive)) => return Err(Refusal::NOT_LIVE),
             (Protocol::Tls(..), Some(_), Some(Handshake::Passthrough(route))) => {
-                let route = StreamRoute::new(route, blocked, None)?;
+                let route = StreamRoute::new(route, blocked, &self.policies, None)?;
                 // An Ingress forwards only to a Service of its own namespace.
                 let namespace = route.action.pools.iter().flatten().next().map_or("", |pool| &pool.namespace);
                 let hostname = Some(&host.name().domain).filter(|domain| !domain.is_any());
@@ -110,7 +112,7 @@ impl Snapshot {
         let found = host.stream().ok_or(Refusal::NO_ROUTE)?;
         let route = super::route::of(&found).ok_or(Refusal::NOT_LIVE)?;
         let responder = assigned.map(|assigned| Responder::of(assigned, found.fragment));
-        Ok(StreamRoute { responder, ..StreamRoute::new(route, blocked, Some(found.fragment))? })
+        Ok(StreamRoute { responder, ..StreamRoute::new(route, blocked, &self.policies, Some(found.fragment))? })
     }
 }
 
@@ -118,10 +120,11 @@ impl<'a> StreamRoute<'a> {
     fn new(
         route: &'a Arc<Route>,
         blocked: &'a Networks,
+        policies: &'a PolicyTable,
         fragment: Option<&'a Fragment<Routes>>,
     ) -> Result<StreamRoute<'a>, Refusal> {
         match &route.action {
-            Action::Stream(action) => Ok(StreamRoute { route, action, blocked, fragment, responder: None }),
+            Action::Stream(action) => Ok(StreamRoute { route, action, blocked, policies, fragment, responder: None }),
             Action::Unavailable => Err(Refusal::NOT_LIVE),
             _ => Err(Refusal::NO_ROUTE),
         }
@@ -136,7 +139,7 @@ impl<'a> StreamRoute<'a> {
 
     /// Checks the address lists of the listener and the route.
     pub(crate) fn admit(self, client: IpAddr) -> Result<StreamRoute<'a>, Refusal> {
-        if self.blocked.contains(client) || !self.route.checks.admits_stream(client) {
+        if self.blocked.contains(client) || !self.route.checks.bind(self.policies).admits_stream(client) {
             return Err(Refusal::DENIED);
         }
         Ok(self)

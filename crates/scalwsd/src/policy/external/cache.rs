@@ -70,6 +70,8 @@ impl Cache {
         // The paths of an Ingress share its policy, and the service may admit a user to only some of them.
         hasher.update(&route.build.to_le_bytes());
         hasher.update(&route.claim.to_le_bytes());
+        // Another policy of the route may change what the service gets.
+        hasher.update(&route.policy_build.to_le_bytes());
         let mut add = |bytes: &[u8]| {
             hasher.update(&bytes.len().to_le_bytes());
             hasher.update(bytes);

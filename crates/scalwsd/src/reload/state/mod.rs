@@ -1,15 +1,18 @@
 //! Tracks loaded resources and their references. A change rebuilds only the resource and its dependents.
+//!
+//! The routes of a policy depend only on its handle, which most changes of the policy keep.
 
 mod build;
 mod last_listeners;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use config::{CertificateName, EnvelopeError, Kind, Loaded, ResourceId, TypedName};
 
-use crate::policy::Policies;
+use crate::policy::{Policies, PolicyHandle};
 use crate::resource::{Fault, Faults};
 use crate::snapshot::route::Routes;
 use crate::snapshot::{Host, Listener, Snapshot};
@@ -206,14 +209,46 @@ impl State {
         before.iter().any(|name| !self.faults.get(name).is_some_and(environment))
     }
 
+    /// Adds the dependents of a resource. Those of a policy are left to [`State::touch_users_of_policies`].
     fn touch_referrers(&self, id: &ResourceId, touched: &mut BTreeSet<ResourceId>) {
+        if id.kind == Kind::Policy {
+            return;
+        }
         if let Some(referrers) = self.referrers.get(id) {
             referrers.each(|id| {
-                // Dependencies are transitive: route, policy, pool, certificate.
+                // Dependencies are transitive: route or policy, pool, certificate.
                 if touched.insert(id.clone()) {
                     self.touch_referrers(id, touched);
                 }
             });
+        }
+    }
+
+    /// Returns the policies among `ids`, each with its handle if it is live.
+    fn policy_handles<'a>(&self, ids: &'a [ResourceId]) -> Vec<(&'a ResourceId, Option<PolicyHandle>)> {
+        let policies = ids.iter().filter(|id| id.kind == Kind::Policy);
+        policies.map(|id| (id, self.policies.handle(&id.name).cloned())).collect()
+    }
+
+    /// Adds the fragments and hosts of each policy that has not kept its handle from `before`.
+    fn touch_users_of_policies(
+        &self,
+        before: &[(&ResourceId, Option<PolicyHandle>)],
+        touched: &mut Cow<'_, [ResourceId]>,
+    ) {
+        let mut users = BTreeSet::new();
+        for (id, handle) in before {
+            let is_kept = handle.is_some() && handle.as_ref() == self.policies.handle(&id.name);
+            if !is_kept && let Some(referrers) = self.referrers.get(*id) {
+                referrers.each(|user| {
+                    users.insert(user.clone());
+                });
+            }
+        }
+
+        if !users.is_empty() {
+            users.extend(touched.iter().cloned());
+            *touched = users.into_iter().collect();
         }
     }
 
@@ -255,6 +290,8 @@ impl State {
         let mut batch = Batch::default();
         // A panic must leave the previous router in place.
         let mut router = self.snapshot.router.clone();
+        let handles = self.policy_handles(touched);
+        let mut touched = Cow::Borrowed(touched);
         // `Kind::ALL` is in dependency order.
         for kind in Kind::ALL {
             for id in touched.iter().filter(|id| id.kind == kind) {
@@ -288,9 +325,13 @@ impl State {
                     self.faults.insert(id.to_string(), fault);
                 }
             }
+            if kind == Kind::Policy {
+                self.touch_users_of_policies(&handles, &mut touched);
+            }
         }
         router.apply(batch.router);
         self.snapshot.router = router;
+        self.snapshot.policies = self.policies.table.clone();
         self.snapshot.logins = self.policies.logins.clone();
         self.snapshot.assigned_hosts = self.policies.assigned_hosts();
     }

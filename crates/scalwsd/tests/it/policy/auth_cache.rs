@@ -166,6 +166,19 @@ async fn an_edit_clears_the_cache_and_an_unrelated_reload_does_not() {
 }
 
 #[tokio::test]
+async fn an_edit_of_another_policy_of_the_route_clears_the_cache() {
+    let (mut guarded, _) = with_cache().await;
+    guarded.fixture.commit([policy("outer", &json!({}))]).await;
+    let policies = ["outer", "p"].map(policy_name).into();
+    guarded.routes(vec![("/", RouteAction { policies, ..guarded_route() })]).await;
+    let request = request("GET /", &["X-Key: a"]);
+    assert_eq!([call_for(&guarded, &request).await, call_for(&guarded, &request).await], [0, 0]);
+
+    guarded.fixture.commit([policy("outer", &json!({"deny": ["192.0.2.0/24"]}))]).await;
+    assert_eq!(call_for(&guarded, &request).await, 1);
+}
+
+#[tokio::test]
 async fn an_expired_response_is_not_used_while_the_service_is_down() {
     let (mut guarded, _) = with_cache().await;
     guarded.set_policy(cached(50)).await;

@@ -4,6 +4,7 @@ mod access;
 mod auth_cache;
 mod basic;
 mod cors;
+mod edits;
 mod exemptions;
 mod ext_authz;
 mod external;
