@@ -324,6 +324,10 @@ async fn over_tcp_there_are_health_and_metrics_and_nothing_else() {
     assert_eq!(probe(&fixture, address, "GET", "/readyz").await.0, 200);
     let (status, metrics) = probe(&fixture, address, "GET", "/metrics").await;
     assert!(status == 200 && metrics.contains("scalws_controller_leader 1"), "{status} {metrics}");
+    let scrape = Request::get(format!("http://{address}/metrics")).header("accept-encoding", "gzip");
+    let compressed = fixture.client.request(scrape.body(Full::default()).unwrap()).await.unwrap();
+    assert_eq!(compressed.headers()["content-encoding"], "gzip");
+    assert!(compressed.collect().await.unwrap().to_bytes().len() < metrics.len() / 2);
     for path in ["/v1/status", "/debug/objects", "/debug/config", "/debug/agents", "/", "/metrics/"] {
         assert_eq!(probe(&fixture, address, "GET", path).await.0, 404, "{path} is exposed without authentication");
     }
