@@ -96,7 +96,6 @@ fn change(rng: &mut Rng, objects: &mut Vec<Object>, now: usize) -> Vec<Change> {
 }
 
 fn owners_of(engine: &Engine) -> Vec<(String, String)> {
-    crate::mixed::assert_namespaces_list_their_hosts(engine);
     let rows = engine.hosts().into_iter().filter(|row| !row.is_for_routes);
     let mut owners = Vec::from_iter(rows.filter_map(|row| {
         Some((row.host.map_or_else(|| TCP_PORT.to_owned(), |host| host.to_string()), row.owner.ok()?))
@@ -156,6 +155,7 @@ fn translation_agrees_with_the_model() {
             owners = model::step(&mut table, &owners, &objects, &domains);
             let expected = owners.iter().map(|(host, namespace)| ((*host).to_owned(), (*namespace).to_owned()));
             assert_eq!(owners_of(&engine), Vec::from_iter(expected), "{context}");
+            crate::mixed::assert_namespaces_list_their_hosts(&engine);
             against_age += usize::from(owners != model::step(&mut Table::new(), &Table::new(), &objects, &domains));
 
             let proxy = Proxy::new(&engine.translation());
