@@ -1,4 +1,4 @@
-//! A change of the addresses or passwords of a policy costs the same however many objects use the policy.
+//! A change of the addresses or passwords of a policy runs the same units however many objects use the policy.
 
 use gateway_types::GROUP;
 use serde_json::{Value, json};
