@@ -12,10 +12,10 @@ const INGRESS: &str = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadat
 
 #[test]
 fn a_list_is_never_in_memory_as_one_tree() -> Result<()> {
-    // As a tree, each small mapping takes over 600 bytes, and all of them over 60 MiB.
+    // As a tree, each small mapping takes over 600 bytes, and all of them over 20 MiB.
     let spec = format!("[{}]", "{a: {a: {a: {a: {a: 1}}}}}, ".repeat(20));
     let mut list = format!("items:\n- {INGRESS}\n");
-    for number in 0..1_000 {
+    for number in 0..400 {
         list += &format!("- {{apiVersion: apps/v1, kind: Deployment, metadata: {{name: d{number}}}, spec: {spec}}}\n");
     }
     let directory = tempfile::tempdir()?;
@@ -23,7 +23,7 @@ fn a_list_is_never_in_memory_as_one_tree() -> Result<()> {
 
     for command in ["lint", "migrate"] {
         let mut shell = Command::new("sh");
-        shell.args(["-c", &format!("ulimit -d 40000 && exec \"$0\" {command} dump.yaml")]).arg(program("scalwsctl")?);
+        shell.args(["-c", &format!("ulimit -d 16000 && exec \"$0\" {command} dump.yaml")]).arg(program("scalwsctl")?);
         let output = shell.current_dir(&directory).output()?;
         ensure!(output.status.success(), "{command}: {}: {}", output.status, stderr(&output));
     }
