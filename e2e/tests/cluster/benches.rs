@@ -42,4 +42,9 @@ mod nightly {
     fn an_agent_acknowledges_every_change_of_the_cluster_benchmark() -> Result<()> {
         bench(&["cluster"])
     }
+
+    #[test]
+    fn scalws_serves_every_change_of_the_peers_benchmark() -> Result<()> {
+        bench(&["peers"])
+    }
 }

@@ -214,14 +214,15 @@ impl<'a> Measurement<'a> {
     }
 
     fn flapping_endpoint(&mut self) -> Result<()> {
-        let (environment, rows) =
-            (&self.cluster.environment, [("plain", Row::FailedByDefault), ("retried", Row::FailedWithRetries)]);
-        for (name, row) in rows {
+        let environment = &self.cluster.environment;
+        for (name, row) in [("plain", Row::FailedByDefault), ("retried", Row::FailedWithRetries)] {
             environment.runtime.block_on(self.cluster.create_service(NAMESPACE, name, FLAPPING))?;
             let mut route = route(name, name);
             if row == Row::FailedWithRetries {
-                route["spec"]["rules"][0]["retry"] = json!({ "attempts": 2 });
-                self.running.retry_policy.map(|policy| environment.plane.apply(policy)).transpose()?;
+                match self.running.retry_policy {
+                    Some(policy) => environment.plane.apply(policy)?,
+                    None => route["spec"]["rules"][0]["retry"] = json!({ "attempts": 2 }),
+                }
             }
             self.write(Method::POST, routes_in(NAMESPACE), route, name, FLAPPING.name)?;
             self.settle()?;

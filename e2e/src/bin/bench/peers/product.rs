@@ -29,7 +29,7 @@ pub(super) enum Product {
 pub(super) struct Running {
     /// The PIDs of all processes. The first is the controller, which in Traefik is also the proxy.
     pub(super) pids: Vec<u32>,
-    /// Manifests that add retries and passive health checks to the route `retried`, beyond the route's own `retry`.
+    /// A policy for the route `retried`, which then has no `retry` of its own, because that would override the policy.
     pub(super) retry_policy: Option<&'static str>,
     _children: Vec<ChildGuard>,
     scalws_proxy: Option<Proxy>,

@@ -68,6 +68,7 @@ impl Row {
 fn cell(figure: Option<f64>) -> String {
     match figure {
         None => "–".to_owned(),
+        Some(f64::INFINITY) => "∞".to_owned(),
         Some(figure) if figure >= 100.0 || figure.fract() == 0.0 => format!("{figure:.0}"),
         Some(figure) if figure >= 10.0 => format!("{figure:.1}"),
         Some(figure) => format!("{figure:.2}"),
