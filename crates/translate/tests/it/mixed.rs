@@ -316,23 +316,6 @@ fn change_solver(rng: &mut Rng) -> Change {
     if rng.one_in(3) { Change::Delete(solver.reference()) } else { Change::Put(solver) }
 }
 
-/// Checks that the objects of a namespace give the same rows about it as the list of all hosts.
-pub(crate) fn assert_namespaces_list_their_hosts(engine: &Engine) {
-    let all = engine.hosts();
-    let mut objects: Vec<ObjectId> = engine.cluster().iter().map(|object| object.id()).collect();
-    objects.sort_by_key(|id| id.key().clone());
-    for own in objects.chunk_by(|one, other| one.key().namespace == other.key().namespace) {
-        let namespace = own[0].key().namespace.as_str();
-        let names_it = |row: &&translate::HostOwner| {
-            row.owner.as_deref() == Ok(namespace)
-                || row.shared_with.contains(namespace)
-                || row.waiting.iter().any(|id| id.key().namespace == namespace)
-        };
-        let narrow = engine.hosts_of(own);
-        assert_eq!(Vec::from_iter(narrow.iter().filter(names_it)), Vec::from_iter(all.iter().filter(names_it)));
-    }
-}
-
 #[test]
 fn the_engine_matches_the_full_translation() {
     let mut in_own_fleets = 0;
@@ -365,7 +348,7 @@ fn the_engine_matches_the_full_translation() {
             assert!(whole == follower, "seed {seed}, step {number}: {ids:?}\n{difference:?}\n{}", cluster.describe());
             assert!(whole == engine.translation(), "seed {seed}, step {number}: the engine's state differs");
             assert_consistent(&whole);
-            assert_namespaces_list_their_hosts(&engine);
+            crate::ownership::assert_namespaces_list_their_hosts(&engine);
             in_own_fleets += assert_fleets_are_separate(&cluster, &whole);
             step = (0..=rng.index(3)).filter_map(|_| cluster.change(&mut rng)).collect();
         }

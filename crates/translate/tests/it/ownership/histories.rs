@@ -155,7 +155,7 @@ fn translation_agrees_with_the_model() {
             owners = model::step(&mut table, &owners, &objects, &domains);
             let expected = owners.iter().map(|(host, namespace)| ((*host).to_owned(), (*namespace).to_owned()));
             assert_eq!(owners_of(&engine), Vec::from_iter(expected), "{context}");
-            crate::mixed::assert_namespaces_list_their_hosts(&engine);
+            super::assert_namespaces_list_their_hosts(&engine);
             against_age += usize::from(owners != model::step(&mut Table::new(), &Table::new(), &objects, &domains));
 
             let proxy = Proxy::new(&engine.translation());

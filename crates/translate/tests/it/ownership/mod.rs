@@ -84,6 +84,23 @@ pub(crate) fn restart_after(old: &Engine, changes: Vec<Change>) -> Engine {
     restart_with(old, changes, KeptCertificates::default())
 }
 
+/// Checks that the objects of a namespace give the same rows about it as the list of all hosts.
+pub(crate) fn assert_namespaces_list_their_hosts(engine: &Engine) {
+    let all = engine.hosts();
+    let mut objects: Vec<_> = engine.cluster().iter().map(|object| object.id()).collect();
+    objects.sort_by_key(|id| id.key().clone());
+    for own in objects.chunk_by(|one, other| one.key().namespace == other.key().namespace) {
+        let namespace = own[0].key().namespace.as_str();
+        let names_it = |row: &&translate::HostOwner| {
+            row.owner.as_deref() == Ok(namespace)
+                || row.shared_with.contains(namespace)
+                || row.waiting.iter().any(|id| id.key().namespace == namespace)
+        };
+        let narrow = engine.hosts_of(own);
+        assert_eq!(Vec::from_iter(narrow.iter().filter(names_it)), Vec::from_iter(all.iter().filter(names_it)));
+    }
+}
+
 /// Like [`restart_after`], but the new engine starts with `kept`.
 pub(crate) fn restart_with(old: &Engine, changes: Vec<Change>, kept: KeptCertificates) -> Engine {
     let mut engine = Engine::new(old.cluster().settings().clone());
