@@ -440,19 +440,32 @@ async fn sending_frames(bytes: Vec<u8>) -> String {
     scripted(script).await.0
 }
 
+/// Starts a backend that sends chunks of one byte, one at a time, because the proxy joins those that arrive together.
+async fn sending_single_chunks() -> String {
+    let (address, _) = scripted(|_, mut stream| async move {
+        read_head(&mut stream).await;
+        stream.set_nodelay(true).unwrap();
+        stream.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n").await.unwrap();
+        while stream.write_all(b"1\r\nx\r\n").await.is_ok() {
+            // The proxy runs on this thread.
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+    address
+}
+
 #[tokio::test]
 async fn what_a_backend_makes_an_http_2_stream_hold_is_charged() {
     let fields = field_block("a", "/", 1_700).split_off(field_block("a", "/", 0).len());
     let begun = [frame(HEADERS, END_HEADERS, 1, &[0x88]), frame(DATA, 0, 1, b"x")].concat();
     let trailers = [begun, frame(HEADERS, END_HEADERS | END_STREAM, 1, &fields)].concat();
-    let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
-    let chunks = format!("{chunked}{}", "1\r\nx\r\n".repeat(60_000));
     let (http1, http2) = (UpstreamProtocol::Http1, UpstreamProtocol::H2);
     // A stream and both connections take about 70 KiB, or 120 KiB with an HTTP/2 backend.
     for (name, address, protocol, window, bytes) in [
         ("an incomplete head", sending_frames(frame(HEADERS, 0, 1, &fields)).await, http2, 0, 350_000),
         ("HTTP/2 trailers", sending_frames(trailers).await, http2, 0, 350_000),
-        ("small frames", responding(chunks).await, http1, 1 << 20, 2 * MIB),
+        ("small frames", sending_single_chunks().await, http1, 1 << 20, 2 * MIB),
     ] {
         let mut fixture = Fixture::new().await;
         fixture.serve("a.example", &[&address], |_| {}).await;
