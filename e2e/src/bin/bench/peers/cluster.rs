@@ -144,7 +144,7 @@ impl Cluster {
         let began = Instant::now();
         while !condition()? {
             ensure!(began.elapsed() < self.deadline, "timed out after {:?} waiting until {what}", self.deadline);
-            // The pause grows, so that polling takes little CPU time from a slow product.
+            // sleep: the pause grows, so that polling takes little CPU time from a slow product.
             std::thread::sleep((began.elapsed() / 50).max(Duration::from_micros(250)));
         }
         Ok(began.elapsed())

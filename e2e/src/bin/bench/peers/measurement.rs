@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use super::Options;
 use super::cluster::{API, BLUE, Cluster, FLAPPING, GREEN, route, routes_in};
-use super::product::Running;
 use super::report::{Outcome, Row};
+use super::running::Running;
 use crate::proxy::generators::Wrk;
 use crate::proxy::servers::{LOAD_CPU, PROXY_CPU};
 use crate::stats::{Samples, ms};

@@ -5,6 +5,7 @@ mod envoy_gateway;
 mod measurement;
 mod product;
 mod report;
+mod running;
 mod traefik;
 
 use std::path::{Path, PathBuf};

@@ -6,15 +6,15 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
-use e2e::process::{ChildGuard, program};
+use e2e::process::program;
 use e2e::replicas::HTTP;
 use e2e::replicas::controller::{ENROLL, PUSH, advertised_ip};
-use e2e::replicas::proxy::Proxy;
 use e2e::swarm::usage;
 use rustix::thread::CpuSet;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::Cluster;
+use super::running::Running;
 use super::{envoy_gateway, traefik};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
@@ -22,32 +22,6 @@ pub(super) enum Product {
     Scalws,
     EnvoyGateway,
     Traefik,
-}
-
-/// The processes of a product, killed on drop.
-#[derive(Default)]
-pub(super) struct Running {
-    /// The PIDs of all processes. The first is the controller, which in Traefik is also the proxy.
-    pub(super) pids: Vec<u32>,
-    /// A policy for the route `retried`, which then has no `retry` of its own, because that would override the policy.
-    pub(super) retry_policy: Option<&'static str>,
-    _children: Vec<ChildGuard>,
-    scalws_proxy: Option<Proxy>,
-}
-
-impl Running {
-    pub(super) fn of(children: Vec<ChildGuard>) -> Running {
-        Running { pids: children.iter().map(|child| child.0.id()).collect(), _children: children, ..Running::default() }
-    }
-
-    /// Restricts all threads to a list of CPUs in the syntax of taskset(1).
-    pub(super) fn pin(&self, cpus: &str) -> Result<()> {
-        for pid in &self.pids {
-            let output = Command::new("taskset").args(["-a", "-c", "-p", cpus, &pid.to_string()]).output()?;
-            ensure!(output.status.success(), "taskset: {output:?}");
-        }
-        Ok(())
-    }
 }
 
 impl Product {
@@ -63,7 +37,7 @@ impl Product {
         match self {
             Product::Scalws => "scalws.io/gateway-controller",
             Product::EnvoyGateway => "gateway.envoyproxy.io/gatewayclass-controller",
-            Product::Traefik => "traefik.io/gateway-controller",
+            Product::Traefik => traefik::CONTROLLER,
         }
     }
 

@@ -10,8 +10,9 @@ use e2e::replicas::workload::concurrently;
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, FLAPPING, PORT, namespace_of, parent, routes_in};
-use super::product::{Product, Running};
+use super::running::Running;
 
+pub(super) const CONTROLLER: &str = "traefik.io/gateway-controller";
 pub(super) const SETTINGS: &str = "no throttle, the experimental fastProxy, a default certificate, no access log and \
     no metrics. The routes already have Traefik's status at the start. The route with retries comes from the file \
     provider, with a retry middleware and a passive health check";
@@ -44,8 +45,7 @@ fn write_status(cluster: &Cluster) -> Result<()> {
             "observedGeneration": 1, "lastTransitionTime": "2026-01-01T00:00:00Z",
         })
     });
-    let controller = Product::Traefik.controller_name();
-    let parents = json!([{ "parentRef": parent(), "controllerName": controller, "conditions": conditions }]);
+    let parents = json!([{ "parentRef": parent(), "controllerName": CONTROLLER, "conditions": conditions }]);
     let patch = json!({ "status": { "parents": parents } });
     cluster.environment.runtime.block_on(concurrently(0..cluster.routes, async |number| {
         cluster.workload.patch(&format!("{}/app-{number}/status", routes_in(&namespace_of(number))), &patch).await
