@@ -35,7 +35,7 @@ impl CrdCheck {
             return false;
         }
 
-        let params = self.read_params(deletions, Instant::now());
+        let params = self.read_params(scope.kind.object_kind(), deletions, Instant::now());
         let request = is_deleted(watcher.connections.client().clone(), scope, watcher.kind.api_version(), params);
         let mut request = std::pin::pin!(tokio::time::timeout(TIMEOUT, request));
         let is_cause = loop {
@@ -50,9 +50,12 @@ impl CrdCheck {
 
     /// Reading a large CRD from etcd takes longer than a push, so an isolated deletion asks the API server's cache. The
     /// objects of a CRD are deleted in quick succession, so a cache that lags can let only the first one through.
-    fn read_params(&self, deletions: usize, now: Instant) -> GetParams {
+    ///
+    /// That is acceptable only for a route. One Gateway can serve all routes, and one policy can protect them.
+    fn read_params(&self, kind: Option<ObjectKind>, deletions: usize, now: Instant) -> GetParams {
         let was_quiet = self.last_checked.is_none_or(|last| now - last >= QUIET_PERIOD);
-        if deletions == 1 && was_quiet { GetParams::any() } else { GetParams::default() }
+        let is_route = kind.is_some_and(ObjectKind::is_route);
+        if is_route && deletions == 1 && was_quiet { GetParams::any() } else { GetParams::default() }
     }
 }
 
@@ -85,12 +88,20 @@ mod tests {
     fn only_an_isolated_deletion_trusts_the_cache_of_the_api_server() {
         let start = Instant::now();
         let is_cached = |last_checked, deletions, after| {
-            CrdCheck { last_checked }.read_params(deletions, start + after).resource_version.is_some()
+            let params = CrdCheck { last_checked }.read_params(Some(ObjectKind::HttpRoute), deletions, start + after);
+            params.resource_version.is_some()
         };
 
         assert!(is_cached(None, 1, Duration::ZERO));
         assert!(is_cached(Some(start), 1, QUIET_PERIOD));
         assert!(!is_cached(Some(start), 1, QUIET_PERIOD / 2));
         assert!(!is_cached(None, 2, Duration::ZERO));
+    }
+
+    #[test]
+    fn the_deletion_of_a_gateway_or_policy_never_trusts_that_cache() {
+        for kind in [ObjectKind::GatewayClass, ObjectKind::Gateway, ObjectKind::RoutePolicy] {
+            assert_eq!(CrdCheck::default().read_params(Some(kind), 1, Instant::now()).resource_version, None, "{kind}");
+        }
     }
 }
