@@ -103,16 +103,40 @@ impl SharedReport {
     /// Periodically checks for unresponsive or lagging agents and for expired certificates.
     pub(crate) async fn check_health_periodically(&self) -> Infallible {
         loop {
-            if self.read(Report::is_timing_changes) {
-                tokio::time::sleep(TIMING_INTERVAL).await;
-            } else {
-                crate::tick::next().await;
-            }
-
+            self.wait_for_health_check(crate::tick::next()).await;
             self.update(|report| {
                 report.check_health(self.now_us());
                 report.set_wall_clock(Timestamp::now().as_second());
             });
         }
+    }
+
+    /// A change may be published late in its second, so it cannot wait for the next tick to be counted as on time.
+    async fn wait_for_health_check(&self, tick: impl Future<Output = ()>) {
+        let mut revision = self.subscribe();
+        if !self.read(Report::is_timing_changes) {
+            tokio::select! {
+                () = tick => return,
+                _ = revision.changed() => {}
+            }
+        }
+        tokio::time::sleep(TIMING_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_change_after_a_quiet_period_is_checked_without_a_tick() {
+        let report = SharedReport::new(Report::default(), Instant::now());
+        let mut check = std::pin::pin!(report.wait_for_health_check(std::future::pending()));
+        assert!(check.as_mut().now_or_never().is_none());
+
+        report.revision.send_modify(|revision| *revision += 1);
+        assert!(testkit::within(Duration::from_secs(60), check).await.is_some());
     }
 }
