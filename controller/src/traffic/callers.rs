@@ -178,7 +178,7 @@ impl Callers {
         }
 
         // Otherwise a namespace could keep its stream the youngest by reconnecting, and so never give up its turn.
-        if !self.queue.is_empty() {
+        if self.queue.iter().any(Stream::is_open) {
             return Ok(false);
         }
         if let Some(index) = self.next_to_replace() {

@@ -450,6 +450,17 @@ fn more_namespaces_than_streams_take_turns_even_if_some_keep_reconnecting() {
 }
 
 #[test]
+fn a_client_that_has_left_the_queue_does_not_limit_other_namespaces() {
+    let mut callers = Callers::default();
+    let running: Vec<_> = (0..64).map(|at| open_own(&mut callers, at, None).unwrap()).collect();
+    drop(open_own(&mut callers, "gone", None));
+    drop(running);
+
+    let _first = open_own(&mut callers, "shop", None).unwrap();
+    assert!(open_own(&mut callers, "shop", None).is_ok());
+}
+
+#[test]
 fn a_queued_namespace_keeps_its_place_while_it_reconnects_and_is_told_of_the_gap() {
     let mut callers = Callers::default();
     let now = Instant::now();
