@@ -121,6 +121,9 @@ impl Decoder {
             input.advance(length);
             self.count_data(length);
         }
+
+        // A frame that waits for a slow client counts only its length against the buffer limits.
+        joined.shrink_to_fit();
         joined.into()
     }
 
@@ -293,6 +296,13 @@ mod tests {
             assert_eq!(Vec::from_iter(frames.iter().map(Bytes::len)), expected);
             assert_eq!(end, Ok(()));
         }
+    }
+
+    #[test]
+    fn a_joined_frame_holds_no_more_memory_than_its_data() {
+        let (frames, _) = frames(chunks(&[1; 4_096]).into());
+        let capacities = Vec::from_iter(frames.into_iter().map(|frame| frame.try_into_mut().unwrap().capacity()));
+        assert_eq!(capacities, [256; 16]);
     }
 
     #[test]
