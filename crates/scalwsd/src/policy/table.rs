@@ -67,6 +67,11 @@ impl UnboundChecks {
         Cow::Owned(self.checks.with_policies(is_complete.then(|| policies.into())))
     }
 
+    /// Returns the policies in `table`. Unlike [`UnboundChecks::bind`], this allocates and clones nothing.
+    pub(crate) fn policies<'a>(&'a self, table: &'a PolicyTable) -> impl Iterator<Item = &'a Arc<Policy>> {
+        self.handles.iter().filter_map(move |handle| table.0.get(&handle.0))
+    }
+
     /// Returns whether all policies were live when the route was built.
     pub(crate) fn is_live(&self) -> bool {
         !self.handles.is_empty() || self.checks.is_live()

@@ -23,8 +23,7 @@ impl LoginLookup for ListenerLogins<'_> {
         let mut found = BTreeMap::new();
         host.for_each_match(&mut |fragment, claim| {
             let Some(route) = fragment.payload().by_claim.as_ref().and_then(|routes| routes.get(claim)) else { return };
-            let checks = route.checks.bind(&self.snapshot.policies);
-            for policy in checks.policies().iter().filter(|policy| policy.payload.has_login()) {
+            for policy in route.checks.policies(&self.snapshot.policies).filter(|policy| policy.payload.has_login()) {
                 if !found.contains_key(policy.name()) {
                     found.insert(policy.name().clone(), Arc::clone(policy));
                 }
