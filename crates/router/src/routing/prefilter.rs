@@ -1,11 +1,11 @@
 //! Finds the few matches of a long list that a request may satisfy.
 //!
-//! Each match is filed under the rarest [`Token`] that it requires, and a request looks up the tokens that it has. Among
+//! Each match is indexed by the rarest [`Token`] that it requires, and a request looks up the tokens that it has. Among
 //! many paths like `/api/v[0-9]+/cart(/|$)`, that is a part of `/cart`. The result depends only on the list, so every
 //! proxy takes the same steps.
 //!
-//! Building takes time in proportion to the list, and a lookup in proportion to the request and the list. No regex can
-//! make either cost more, so a lookup takes no steps. At worst, every match is a candidate.
+//! Building and a lookup take time in proportion to the list. No regex or request can make either cost more, so a lookup
+//! takes no steps. At worst, every match is a candidate.
 
 // The maps have random seeds, so that a tenant cannot make tokens collide. They are never iterated.
 use foldhash::HashMap;
@@ -20,12 +20,12 @@ const LOOKUPS_PER_MATCH: usize = 4;
 /// The positions of the matches of one list, by token.
 #[derive(Debug, Default)]
 pub(crate) struct Prefilter {
-    /// The last match that is filed under each token.
+    /// The last match that is indexed by each token.
     last: HashMap<Token, u32>,
-    /// For each match, the one before it that is filed under the same token.
+    /// For each match, the one before it that is indexed by the same token.
     previous: Vec<Option<u32>>,
     /// The matches that require no token.
-    unfiled: Candidates,
+    unindexed: Candidates,
     /// Which tokens are in `last`. A request computes no others.
     longest_prefix: usize,
     has_texts: bool,
@@ -71,21 +71,21 @@ impl Prefilter {
 
         let mut prefilter = Prefilter {
             previous: vec![None; ranges.len()],
-            unfiled: Candidates(vec![0; ranges.len()]),
+            unindexed: Candidates(vec![0; ranges.len()]),
             ..Prefilter::default()
         };
         prefilter.last.reserve(ranges.len());
         for (position, range) in (0..).zip(ranges) {
             if let Some(rarest) = tokens[range].iter().min_by_key(|token| counts[*token]) {
-                prefilter.file(position, *rarest);
+                prefilter.index(position, *rarest);
             } else {
-                prefilter.unfiled.insert(position);
+                prefilter.unindexed.insert(position);
             }
         }
         Some(prefilter)
     }
 
-    fn file(&mut self, position: u32, token: Token) {
+    fn index(&mut self, position: u32, token: Token) {
         self.previous[position as usize] = self.last.insert(token, position);
         match token {
             Token::Prefix { length, .. } => self.longest_prefix = self.longest_prefix.max(length as usize),
@@ -100,25 +100,26 @@ impl Prefilter {
     pub(crate) fn candidates(&self, request: &Request<'_>) -> Option<Candidates> {
         let headers = if self.has_headers { request.header_tokens() } else { &[] };
         let parameters = if self.has_parameters { request.parameter_tokens() } else { &[] };
-        // One request can have thousands of parameters, and meet a list for each element of its path.
-        if headers.len() + parameters.len() > LOOKUPS_PER_MATCH * self.previous.len() {
+        let texts: usize = if self.has_texts { request.encodings().map(<[u8]>::len).sum() } else { 0 };
+        // One request can have thousands of parameters and path bytes, and meet many lists.
+        if headers.len() + parameters.len() + texts > LOOKUPS_PER_MATCH * self.previous.len() {
             return None;
         }
 
-        let mut candidates = self.unfiled.clone();
-        self.insert_filed(headers.iter().chain(parameters).copied(), &mut candidates);
+        let mut candidates = self.unindexed.clone();
+        self.insert_indexed(headers.iter().chain(parameters).copied(), &mut candidates);
         if self.longest_prefix > 0 || self.has_texts {
             for path in request.encodings() {
-                self.insert_filed(Token::prefixes(path).take(self.longest_prefix), &mut candidates);
+                self.insert_indexed(Token::prefixes(path).take(self.longest_prefix), &mut candidates);
                 if self.has_texts {
-                    self.insert_filed(Token::texts(path), &mut candidates);
+                    self.insert_indexed(Token::texts(path), &mut candidates);
                 }
             }
         }
         Some(candidates)
     }
 
-    fn insert_filed(&self, tokens: impl Iterator<Item = Token>, candidates: &mut Candidates) {
+    fn insert_indexed(&self, tokens: impl Iterator<Item = Token>, candidates: &mut Candidates) {
         for token in tokens {
             let mut next = self.last.get(&token).copied();
             while let Some(position) = next {
