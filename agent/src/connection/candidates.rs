@@ -37,7 +37,7 @@ const RESPONSE_MS: u64 = 8_000;
 /// Maximum limits, which also apply to a single candidate.
 const MAX_CONNECT_MS: u64 = 4_000;
 /// Replaces [`MAX_CONNECT_MS`] after a redirect. The leader is then probably busy, and trying a follower again would
-/// cost a handshake only to get the same redirect.
+/// only get the same redirect.
 const MAX_HINTED_CONNECT_MS: u64 = 16_000;
 const MAX_ENROLL_MS: u64 = 30_000;
 const MAX_RESPONSE_MS: u64 = 15_000;

@@ -113,7 +113,7 @@ impl<P> RouteChecks<P> {
             deferred_rules: Box::default(),
             repeated_rules: Box::default(),
         };
-        // `Policy::can_replace` must compare everything that these two read of a policy.
+        // `Policy::can_replace` must compare all that `find_deferred_rules` and `find_repeated_rules` read.
         checks.deferred_rules = (0..checks.policies().len()).filter_map(|at| checks.find_deferred_rules(at)).collect();
         checks.repeated_rules = (0..checks.policies().len()).flat_map(|at| checks.find_repeated_rules(at)).collect();
         checks

@@ -72,9 +72,10 @@ impl<P> Policy<P> {
     }
 
     /// Returns whether checks that were built with `old` are also correct [with](super::RouteChecks::with_policies) this
-    /// policy. They have recorded which rules wait for which identity headers.
+    /// policy. The checks have recorded which rules wait for which identity headers.
     pub fn can_replace(&self, old: &Policy<P>) -> bool {
-        let [tested, tested_before] = [self, old].map(|policy| policy.rules.iter().flat_map(Rules::tested_headers));
+        let tested = self.rules.iter().flat_map(Rules::tested_headers);
+        let tested_before = old.rules.iter().flat_map(Rules::tested_headers);
         self.name == old.name && self.identity_headers == old.identity_headers && tested.eq(tested_before)
     }
 

@@ -163,8 +163,15 @@ impl<'a> Served<'a> {
     ) -> impl Iterator<Item = (Key<'b>, &'b Value)> {
         let objects: &BTreeMap<Key<'b>, &Value> = &self.objects;
         let first = (kind, namespace.unwrap_or_default(), namespace.and(name).unwrap_or_default());
-        let has_name = move |key: &Key<'_>| name.is_none_or(|name| name == key.2);
-        let is_in_range = move |key: &Key<'_>| key.0 == kind && namespace.is_none_or(|it| it == key.1 && has_name(key));
+        let has_name = move |&(_, _, found): &Key<'_>| name.is_none_or(|name| name == found);
+        let is_in_range = move |key: &Key<'_>| {
+            let (found_kind, found_namespace, _) = *key;
+            match namespace {
+                _ if found_kind != kind => false,
+                Some(namespace) => found_namespace == namespace && has_name(key),
+                None => true,
+            }
+        };
 
         let range = objects.range(first..).map(|(key, manifest)| (*key, *manifest));
         range.take_while(move |(key, _)| is_in_range(key)).filter(move |(key, _)| has_name(key))

@@ -41,6 +41,7 @@ pub(super) struct Options {
     pub(super) head_bytes: Option<u32>,
     pub(super) retry: Retry,
     pub(super) balancer: Balancer,
+    /// Keep the hash rings of the backends up to date.
     _ring_users: Box<[RingUser]>,
     pub(super) balancing_settings: BalancingSettings,
     compression: Option<Box<Compression>>,
@@ -204,7 +205,7 @@ impl Options {
 
         let balancer = Balancer::of_shares(balancing, &action.shares);
         let share_pools = action.shares.iter().filter_map(|share| live(share.pool()?));
-        let _ring_users = share_pools.filter_map(|pool| balancer.ring_user(&pool)).collect();
+        let ring_users = share_pools.filter_map(|pool| balancer.ring_user(&pool)).collect();
 
         Ok(Options {
             query: query.clone(),
@@ -215,7 +216,7 @@ impl Options {
             head_bytes: *response_head_bytes,
             retry: retry.clone(),
             balancer,
-            _ring_users,
+            _ring_users: ring_users,
             balancing_settings: *balancing_settings,
             compression: compression.clone(),
             canary: canary.transpose().map_err(|why| format!("canary: {why}"))?.map(Box::new),

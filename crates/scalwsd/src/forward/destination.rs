@@ -48,6 +48,7 @@ pub(super) enum Balancer {
 pub(super) struct Canary {
     pub(super) pool: Arc<Pool>,
     pub(super) balancer: Balancer,
+    /// Keeps the hash ring of `pool` up to date.
     _ring_user: Option<RingUser>,
     rule: CanaryRule,
     sticky: bool,
@@ -190,8 +191,8 @@ impl Canary {
             (_, own) => own,
         };
         let balancer = Balancer::new(balancing, [Some(&canary.pool)]);
-        let _ring_user = balancer.ring_user(&pool);
-        Ok(Canary { pool, balancer, _ring_user, rule: CanaryRule::new(&canary.rule)?, sticky })
+        let ring_user = balancer.ring_user(&pool);
+        Ok(Canary { pool, balancer, _ring_user: ring_user, rule: CanaryRule::new(&canary.rule)?, sticky })
     }
 
     pub(super) fn matches(&self, info: &RequestInfo<'_>, main: &Balancer) -> Result<bool, OverBudget> {

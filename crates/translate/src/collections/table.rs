@@ -14,7 +14,7 @@ use super::SmallMap;
 /// The seed is fixed. A tenant who crafts colliding names slows down lookups of those names only.
 ///
 /// A clone shares the entries. While they are shared, each table keeps its writes in an overlay. The first write after
-/// that merges the overlay.
+/// the sharing ends merges the overlay.
 #[derive(Clone)]
 pub struct Table<K, V> {
     base: Arc<IndexMap<K, V, FixedState>>,

@@ -26,7 +26,8 @@ pub(crate) trait FleetView: GrantView {
     fn default_allow_list(&self, name: &FleetName) -> &[Network];
 }
 
-/// The default address lists of a fleet. They are apart from its [`Rules`], which every Ingress and route reads.
+/// The default address lists of a fleet. Every Ingress and route reads the fleet's [`Rules`], so the lists are
+/// not part of those.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct DefaultLists {
     /// For the Ingresses that copy the list into their own policy.
@@ -38,7 +39,7 @@ pub(crate) struct DefaultLists {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rules {
     /// Without `blockedSourceRanges`, which only the listeners have. Blocking an address is urgent, and a change of
-    /// these rules translates every Ingress and route again. The rules of a fleet also lack its [`DefaultLists`].
+    /// these rules translates every Ingress and route again. The same holds for the [`DefaultLists`].
     pub(crate) settings: ProxySettings,
     /// The public HTTP port.
     pub(crate) http_port: u16,

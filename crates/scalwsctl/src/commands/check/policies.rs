@@ -112,7 +112,7 @@ fn root(api_version: &str) -> String {
 async fn objects(cluster: &Cluster, resource: &Resource) -> Result<Vec<Value>, ClientError> {
     let mut objects = Vec::new();
     let keep = |mut object: Value| {
-        // A CRD may give its lists any kind, so that of the page does not tell that of its items.
+        // A CRD may give its lists any kind, so the kind of a page does not tell the kind of its items.
         object["apiVersion"] = resource.api_version.as_str().into();
         object["kind"] = resource.kind.as_str().into();
         if !resource.is_foreign {
