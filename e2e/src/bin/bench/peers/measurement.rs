@@ -68,6 +68,14 @@ impl<'a> Measurement<'a> {
             let list = cluster.get(&format!("/apis/{API}/httproutes"))?;
             Ok(list["items"].as_array().context("no items")?.iter().all(|it| it["status"]["parents"][0].is_object()))
         })?;
+
+        // Events are written at a low rate, so a product that has a backlog of them looks settled.
+        let events = || anyhow::Ok(cluster.get("/api/v1/events?limit=1")?["metadata"]["remainingItemCount"].clone());
+        cluster.wait("all Events are written", || {
+            let before = events()?;
+            sleep(Duration::from_secs(1));
+            Ok(events()? == before)
+        })?;
         self.settle()?;
         println!("  every route has served a request and has a status after {:.0?}", began.elapsed());
         Ok(())
