@@ -127,6 +127,8 @@ impl Cluster {
         let slices = format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices");
         let mut service = service(name);
         service["spec"]["ports"][0]["targetPort"] = PORT.into();
+        // All products use the endpoints, and allocating thousands of cluster IPs makes the API server time out.
+        service["spec"]["clusterIP"] = "None".into();
         for (path, mut object) in [(services, service), (slices, endpoints.slice(name))] {
             object["metadata"]["namespace"] = namespace.into();
             self.workload.post(&path, &object).await?;

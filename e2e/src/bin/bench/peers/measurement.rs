@@ -145,6 +145,9 @@ impl<'a> Measurement<'a> {
 
     fn idle(&mut self) -> Result<()> {
         let time = Duration::from_secs(self.options.seconds);
+        // The timers of the writes and requests at the start are still expiring.
+        sleep(time);
+
         let cpu = self.cpu_while_waiting(time)?;
         self.outcome.record(Row::ControllerIdle, ms(cpu[0]) / time.as_secs_f64());
         self.outcome.record(Row::TotalIdle, ms(cpu.iter().sum()) / time.as_secs_f64());
@@ -253,8 +256,16 @@ impl<'a> Measurement<'a> {
         let (wrk, dir) = (Wrk { connections: 64, path: "/", upload: 0, chunk: 0 }, self.cluster.environment.dir.path());
         // The warm-up also gives the Go runtime the second that it needs to notice that it has one core.
         wrk.run(HTTP, 10, 2, dir)?;
-        let run = wrk.run(HTTP, 10, self.traffic_seconds(), dir)?;
-        self.outcome.record(Row::Throughput, run.requests as f64 / run.elapsed.as_secs_f64());
+
+        let began = Instant::now();
+        let cpu = self.cpu_during(|this| {
+            let run = wrk.run(HTTP, 10, this.traffic_seconds(), dir)?;
+            this.outcome.record(Row::Throughput, run.requests as f64 / run.elapsed.as_secs_f64());
+            Ok(())
+        })?;
+        // Well below 100 %, wrk and the backend were the limit.
+        let share = cpu.iter().sum::<Duration>().div_duration_f64(began.elapsed());
+        println!("  the product used {:.0} % of its core", 100.0 * share);
         Ok(())
     }
 }
