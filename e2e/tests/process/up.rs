@@ -170,7 +170,7 @@ fn the_banner_and_the_commands_describe_gateway_objects_as_written() -> Result<(
     }
     let post = "explain a.test/p -X POST -H x-a:b -o wide";
     for (command, wanted) in [
-        ("explain a.test", "no route of *.test matches /; it has prefix /old, prefix /p [POST, header x-a=b]"),
+        ("explain a.test", "no route of a.test matches /; it has prefix /old, prefix /p [POST, header x-a=b]"),
         ("explain lost.test", "Rejected of HTTPRoute/shop/lost"),
         (&format!("explain a.test:{https}"), "serves https; use https://"),
         (post, "headers request sets x-key"),

@@ -61,7 +61,7 @@ impl<'a> Explainer<'a> {
             let why = match (&early, host) {
                 (EarlyResponse::NoHost, _) => format!("no object of this fleet has the host {name}"),
                 (EarlyResponse::HostNotLive, Some(host)) => self.why_not_served(host.name()),
-                (EarlyResponse::NoRoute, Some(host)) => no_match_message(host.name(), path, &self.matches(host)),
+                (EarlyResponse::NoRoute, Some(host)) => no_match_message(name, path, &self.matches(host)),
                 _ => early.to_string(),
             };
             Outcome::response(early.reason(), early.status().as_u16(), why)
@@ -148,14 +148,14 @@ fn hostname(fragment: &Loaded) -> Option<&Domain> {
     fragment.claims.as_ref()?.hostname.as_ref()
 }
 
-fn no_match_message(host: &HostName, path: &str, matches: &[(&Loaded, &Match)]) -> String {
+fn no_match_message(name: &str, path: &str, matches: &[(&Loaded, &Match)]) -> String {
     let named = matches.iter().take(MAX_LISTED).map(|(_, one)| describe(one)).collect::<Vec<_>>().join(", ");
     let has = match matches.len() {
         0 => "none".to_owned(),
         1..=MAX_LISTED => named,
         all => format!("{named} and {} more", all - MAX_LISTED),
     };
-    format!("no route of {} matches {path}; it has {has}", display_name(&host.domain))
+    format!("no route of {name} matches {path}; it has {has}")
 }
 
 fn describe(one: &Match) -> String {
