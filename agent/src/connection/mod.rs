@@ -321,7 +321,12 @@ impl<B: Bootstrap> Connector<B> {
     }
 
     fn failed(&mut self, attempt: &Attempt, error: &LinkError) {
-        tracing::warn!(controller = attempt.address.push, %error, repeats = true, "failed to connect to the controller");
+        let controller = &attempt.address.push;
+        if let LinkError::Client(ClientError::NotLeader { leader_address: leader, .. }) = error {
+            tracing::warn!(controller, leader, repeats = true, "redirected: controller is not the leader");
+        } else {
+            tracing::warn!(controller, %error, repeats = true, "failed to connect to the controller");
+        }
         self.candidates.not_opened(self.now_ms(), self.rng.random(), &error.outcome());
     }
 
