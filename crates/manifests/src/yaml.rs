@@ -248,6 +248,15 @@ mod tests {
         assert!(values(&deep[1..deep.len() - 1]).is_ok());
     }
 
+    /// A deeper value could not be unpacked, and its object would be lost.
+    #[test]
+    fn aliases_cannot_exceed_the_limit_of_nesting() {
+        let nested = |inner: &str| format!("{}{inner}{}", "[".repeat(MAX_DEPTH - 4), "]".repeat(MAX_DEPTH - 4));
+        let file = format!("a: &a {}\nb: &b {}\nitems: [{}]\n", nested("1"), nested("*a"), nested("*b"));
+        let error = values(&file).unwrap_err().to_string();
+        assert!(error.contains("more than 64 levels of nesting"), "{error}");
+    }
+
     #[test]
     fn syntax_errors_have_a_location_and_do_not_quote_the_file() {
         let error = values("kind: Secret\ndata: {tls.key: hunter2\nmore: [").unwrap_err();
