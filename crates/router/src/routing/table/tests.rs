@@ -215,6 +215,16 @@ fn a_request_with_more_parameters_than_are_worth_looking_up_still_finds_its_matc
     assert_eq!(tried(by_parameter, "/", &HeaderMap::new(), &query), (1_000, true));
 }
 
+#[test]
+fn a_path_with_more_bytes_than_are_worth_looking_up_still_finds_its_match() {
+    let by_text = |tenant: String| of_path(PathMatch::Regex(format!("/v[0-9]/{tenant}/.*")));
+    let (short, is_found) = tried(by_text, "/v1/tenant-999/x", &HeaderMap::new(), "");
+    assert!(is_found && short < 100, "{short} matches were tried");
+
+    let long = format!("/v1/tenant-999/{}", "x".repeat(4_000));
+    assert_eq!(tried(by_text, &long, &HeaderMap::new(), ""), (1_000, true));
+}
+
 /// Every host has an index, and every path a list.
 #[test]
 fn a_list_is_no_larger_than_its_one_entry_and_a_tag() {
