@@ -35,7 +35,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 20)]
     seconds: u64,
     /// How long a product may take to start or to apply a change, in seconds
-    #[arg(long, default_value_t = 120)]
+    #[arg(long, default_value_t = 180)]
     deadline: u64,
     /// Save the figures in this file, and keep those of its figures that are not measured again
     #[arg(long, value_name = "FILE")]
