@@ -40,6 +40,8 @@ struct Claim {
     namespace: Namespace,
     /// The namespace that is served too if `namespace` owns the host.
     grants: Namespace,
+    /// The hostname of the listener that delegates `host`, or else `host` itself.
+    via: Host,
     is_solver: bool,
 }
 
@@ -57,7 +59,8 @@ fn claims(objects: &[Object]) -> Vec<Claim> {
     let mut all = Vec::new();
     for Object { namespace, created, spec, .. } in objects {
         let is_solver = matches!(spec, Spec::Solver(_));
-        let own = |host| Claim { age: (*created, false, *created), host, namespace, grants: namespace, is_solver };
+        let age = (*created, false, *created);
+        let own = |host| Claim { age, host, namespace, grants: namespace, via: host, is_solver };
         match spec {
             Spec::Ingress(hosts) => all.extend(hosts.iter().copied().map(own)),
             Spec::Solver(host) => all.push(own(host)),
@@ -72,10 +75,17 @@ fn claims(objects: &[Object]) -> Vec<Claim> {
                     let host = if is_narrower { hostname } else { listener };
                     // A listener with a hostname delegates it. A route claims only a name that it lists.
                     if *listener != "*" && (is_narrower || covers(hostname, listener)) {
-                        all.push(Claim { age, host, namespace: gateway.0, grants: namespace, is_solver });
+                        all.push(Claim {
+                            age,
+                            host,
+                            namespace: gateway.0,
+                            grants: namespace,
+                            via: listener,
+                            is_solver,
+                        });
                     }
                     if is_narrower && *host != "*" {
-                        of_listeners.push(Claim { age, host, namespace, grants: gateway.0, is_solver });
+                        of_listeners.push(Claim { age, host, namespace, grants: gateway.0, via: host, is_solver });
                     }
                 }
                 all.extend(of_listeners);
@@ -164,7 +174,9 @@ pub(super) fn step(
 pub(super) fn recipients(owners: &Table, objects: &[Object], name: Host) -> BTreeSet<Namespace> {
     let owner = owners[name];
     let is_own = |host: Host| host != "*" && covers(host, name) && owners.get(host) == Some(&owner);
-    let claims = claims(objects).into_iter().filter(|claim| claim.namespace == owner && is_own(claim.host));
+    // The owner's listener admits the route, even if the route's namespace owns a wildcard between the two.
+    let grants_name = |claim: &Claim| is_own(claim.host) || (covers(claim.host, name) && is_own(claim.via));
+    let claims = claims(objects).into_iter().filter(|claim| claim.namespace == owner && grants_name(claim));
     let granted: BTreeSet<_> = claims.map(|claim| claim.grants).chain([owner]).collect();
 
     let mut recipients = granted.clone();
