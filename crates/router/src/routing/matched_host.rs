@@ -12,7 +12,7 @@ use super::access::{Access, Overlap};
 use super::entry::{Entry, Found};
 use super::fragment::{Fragment, PathRule};
 use super::request::Request;
-use super::table::{HostTable, HostnameTable, Index};
+use super::table::{HostTable, HostnameTable, Index, NamespaceCount};
 use super::{alias, ambiguity};
 
 /// The steps for comparing the access control of two routes.
@@ -199,10 +199,22 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
         let is_wider = |closing: &Entry<F>| {
             hostname.is_some_and(|own| closing.fragment.hostname().is_none_or(|other| !own.covers(other.as_str())))
         };
-        match self.indexes().find_map(|index| index.closing(fragment)) {
+        match self.closing(fragment.and_then(Fragment::namespace)) {
             Some(closing) if !is_wider(closing) => Ok(Some(closing.found_closed())),
             _ => Ok(selected),
         }
+    }
+
+    /// Returns the entry that takes the requests for a route of `namespace`, or those without a route. See
+    /// [`config::Claims::closes_namespace`].
+    fn closing(&self, namespace: Option<&str>) -> Option<&'t Entry<F>> {
+        self.indexes().enumerate().find_map(|(at, index)| {
+            let reachable = self.reachable_namespaces(at);
+            if namespace.is_some() || reachable.is_empty() {
+                return index.closing(namespace);
+            }
+            reachable.iter().find_map(|(namespace, _)| index.closing(Some(namespace.as_deref()?)))
+        })
     }
 
     /// The result is meaningless if the budget is spent.
@@ -359,10 +371,16 @@ impl<'t, F, H> MatchedHost<'t, F, H> {
 
     /// Returns whether requests may fall to an entry of the index at position `at`.
     fn may_reach(&self, at: usize, entry: &Entry<F>) -> bool {
-        let exclusive = self.hostnames.first().map_or(&[][..], |narrowest| &narrowest.exclusive);
-        at == 0
-            || exclusive.is_empty()
-            || exclusive.iter().any(|(namespace, _)| namespace.as_deref() == Some(entry.namespace()))
+        let reachable = self.reachable_namespaces(at);
+        reachable.is_empty() || reachable.iter().any(|(namespace, _)| namespace.as_deref() == Some(entry.namespace()))
+    }
+
+    /// Returns the only namespaces that requests may fall to in the index at position `at`. Empty means all.
+    fn reachable_namespaces(&self, at: usize) -> &'t [NamespaceCount] {
+        match self.hostnames.first() {
+            Some(narrowest) if at > 0 => &narrowest.exclusive,
+            _ => &[],
+        }
     }
 }
 

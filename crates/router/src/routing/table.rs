@@ -119,10 +119,9 @@ impl<F> Index<F> {
         self.fragments == 0
     }
 
-    /// Returns the entry that takes the requests of `selected`, or those without a route. See
-    /// [`config::Claims::closes_namespace`].
-    pub(crate) fn closing(&self, selected: Option<&Fragment<F>>) -> Option<&Entry<F>> {
-        self.closing.as_ref()?.get(selected.and_then(Fragment::namespace).unwrap_or(""))?.entries().first()
+    /// Returns an entry that closes `namespace`, or without one any namespace.
+    pub(crate) fn closing(&self, namespace: Option<&str>) -> Option<&Entry<F>> {
+        self.closing.as_ref()?.get(namespace.unwrap_or(""))?.entries().first()
     }
 
     pub(crate) fn for_each(&self, visit: &mut impl FnMut(&Entry<F>)) {

@@ -380,22 +380,32 @@ fn narrowed(
     exclusive: bool,
     prefix: &str,
 ) -> Change<&'static str, ()> {
+    narrowed_with(namespace, hostname, prefix, |claims| claims.exclusive = exclusive)
+}
+
+fn narrowed_with(
+    namespace: &'static str,
+    hostname: Option<&str>,
+    prefix: &str,
+    edit: impl Fn(&mut Claims),
+) -> Change<&'static str, ()> {
     let key = OrderKey { rank: vec![prefix.len() as u32], created: 0, tie: (namespace.into(), String::new(), 0) };
     let path = PathMatch::Prefix(prefix.to_owned());
     let matches = vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), key }];
     let source = ObjectRef { kind: "HTTPRoute".into(), namespace: namespace.into(), name: "r".into() };
     let name = FragmentName { source, domain: Domain::any(), variant: hostname.unwrap_or_default().into() };
     let hostname = hostname.map(|text| text.parse().expect("a domain"));
-    let claims = Claims {
+    let mut claims = Claims {
         listeners: vec![ListenerName::tcp(80)],
         host: Domain::any(),
         hostname,
-        exclusive,
+        exclusive: false,
         trusted: Vec::new(),
         closes_namespace: false,
         grpc: false,
         matches,
     };
+    edit(&mut claims);
     Change::Fragment(Fragment::new(name, claims, namespace))
 }
 
@@ -417,6 +427,29 @@ fn an_exclusive_hostname_falls_through_only_to_its_namespace() {
             narrowed("own", None, false, "/b"),
         ]);
         assert_eq!(["/a", "/b", "/c"].map(|path| namespace_for(&router, path).expect("a plain path")), expected);
+    }
+}
+
+#[test]
+fn a_closed_namespace_takes_only_the_unmatched_requests_that_may_fall_to_it() {
+    for wider in [Some("**.x.io"), None] {
+        for (exclusive, closed, expected) in [
+            (false, &["other"][..], Some("other")),
+            (true, &["other"], None),
+            (true, &["other", "own"], Some("own")),
+            (true, &["other", "trusted"], Some("trusted")),
+        ] {
+            let own = narrowed_with("own", Some("a.x.io"), "/a", |claims| {
+                claims.exclusive = exclusive;
+                claims.trusted.extend(exclusive.then(|| "trusted".to_owned()));
+            });
+            let close =
+                |namespace: &&'static str| narrowed_with(namespace, wider, "/b", |it| it.closes_namespace = true);
+            let router = Router::default().update(closed.iter().map(close).chain([own]));
+
+            assert_eq!(namespace_for(&router, "/c"), Ok(expected), "{wider:?} {exclusive} {closed:?}");
+            assert_eq!(namespace_for(&router, "/a"), Ok(Some("own")), "{wider:?} {exclusive} {closed:?}");
+        }
     }
 }
 
