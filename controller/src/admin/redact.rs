@@ -56,6 +56,7 @@ fn listener(options: &mut ListenerOptions) {
         tls_offloaded: _,
         tls_versions: _,
         http1_only: _,
+        http3: _,
         clients: _,
         stream_idle_ms: _,
         backend_idle_ms: _,

@@ -20,6 +20,7 @@ pub struct Addition {
 /// All additions, oldest first. A test compares the schema with that of the previous release, and prints the entries
 /// that are missing here.
 pub const ADDITIONS: &[Addition] = &[
+    Addition { version: 2, path: "listener/options/http3" },
     Addition { version: 2, path: "listener/options/tlsOffloaded" },
     Addition { version: 2, path: "policy/oidc/additionalHosts" },
     Addition { version: 2, path: "policy/oidc/forwardToken" },

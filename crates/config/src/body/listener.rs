@@ -110,6 +110,9 @@ pub struct ListenerOptions {
     /// TLS only: disables HTTP/2.
     #[serde(default, skip_serializing_if = "is_default")]
     pub http1_only: bool,
+    /// TLS only: also serves HTTP/3, on the UDP port with the same number. It needs TLS 1.3, and no PROXY protocol.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub http3: bool,
     /// Client timeouts and the request head limit.
     #[serde(default, skip_serializing_if = "is_default")]
     pub clients: ClientLimits,

@@ -12,7 +12,7 @@ use crate::text::{location_host, sent_authority, sent_path, server_name};
 use crate::{
     Action, Body, CertificateBody, Claims, ForwardAction, FragmentBody, HeaderChanges, HostBody, HostTls, ListenerBody,
     ListenerProtocol, MemberSource, PathMatch, PathRewrite, PoolBody, Redirect, RedirectPath, RouteAction, Share,
-    SubjectAltName, Timeouts, Transport, TypedName, UnknownName,
+    SubjectAltName, Timeouts, TlsVersions, Transport, TypedName, UnknownName,
 };
 
 /// Validates a body. The error names the field, the value and the rule.
@@ -40,7 +40,23 @@ fn check_listener(transport: Transport, body: &ListenerBody) -> Result<(), Strin
     if body.protocol != ListenerProtocol::Http && body.options.tls_offloaded {
         return Err("options.tlsOffloaded: only an http listener may have it".to_owned());
     }
+    if body.options.http3 {
+        check_http3(body).map_err(|why| format!("options.http3: {why}"))?;
+    }
     check_listening(&body.options).map_err(|why| format!("options.{why}"))
+}
+
+fn check_http3(body: &ListenerBody) -> Result<(), &'static str> {
+    if body.protocol != ListenerProtocol::Tls {
+        return Err("only a tls listener may have it");
+    }
+    if body.options.tls_versions == TlsVersions::Tls12 {
+        return Err("QUIC needs TLS 1.3; allow it in tlsVersions");
+    }
+    if !body.options.proxy_protocol.is_empty() {
+        return Err("QUIC has no PROXY protocol header; remove either this or proxyProtocol");
+    }
+    Ok(())
 }
 
 fn check_host(body: &HostBody) -> Result<(), String> {
