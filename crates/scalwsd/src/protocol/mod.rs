@@ -6,6 +6,7 @@ pub mod headers;
 pub mod http1;
 pub(crate) mod http2;
 pub(crate) mod http2_flood;
+pub mod http3;
 pub(crate) mod pipe;
 pub(crate) mod socket;
 pub mod validate;
