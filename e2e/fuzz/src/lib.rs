@@ -5,6 +5,7 @@
 mod config_load;
 mod controller_ports;
 mod http1;
+mod http3;
 mod journal_damage;
 mod journal_replay;
 mod manifest;
@@ -28,6 +29,7 @@ pub struct Target {
 pub const TARGETS: &[Target] = &[
     Target { name: "config-load", run: config_load::run },
     Target { name: "http1", run: http1::run },
+    Target { name: "http3", run: http3::run },
     Target { name: "journal-replay", run: journal_replay::run },
     Target { name: "journal-damage", run: journal_damage::run },
     Target { name: "manifest", run: manifest::run },

@@ -1,6 +1,6 @@
 //! Decodes the Huffman code of RFC 7541 section 5.2.
 //!
-//! Only the table comes from `httlib_huffman`. Its decoder accepts invalid padding, and is several times slower.
+//! Only the table comes from `httlib_huffman`. Its decoder accepts invalid padding, and takes almost twice as long.
 
 use std::sync::LazyLock;
 

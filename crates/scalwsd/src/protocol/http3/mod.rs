@@ -16,3 +16,6 @@ mod unidirectional;
 pub use error::{Code, Error};
 pub use request::{Event, RequestDecoder};
 pub use unidirectional::UniStreams;
+
+#[cfg(test)]
+mod tests;
