@@ -69,7 +69,7 @@ impl Peer {
         }
     }
 
-    /// Sends GOAWAY on an HTTP/2 connection. Requests in flight complete (RFC 9113 section 6.8).
+    /// Sends GOAWAY on an HTTP/2 or HTTP/3 connection. Requests in flight complete (RFC 9113 section 6.8).
     pub fn request_shutdown(&self) {
         self.shutdown_requested.notify_one();
     }

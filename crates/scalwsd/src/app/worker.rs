@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
+use process::heartbeat::Readiness;
 use proxy_api::admin::ReloadRequest;
 use proxy_api::{CONFIG_FILE, JournalReader, KEYS_DIR, MEMBERS_FILE};
 use tokio::net::UnixListener;
@@ -116,11 +117,13 @@ impl Worker {
 /// Serves a volume with sockets from the keeper.
 pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     let common = &options.common;
-    let loader = Arc::new(OnceLock::<Arc<Loader>>::new());
+    let started = Arc::new(OnceLock::<(Arc<Loader>, Arc<Proxy>)>::new());
     if options.supervised {
         // A spawned task runs on the threads that serve requests, and continues during the initial load.
-        let loader = Arc::clone(&loader);
-        tokio::spawn(process::heartbeat::send(move || Some(loader.get().is_some_and(|loader| loader.is_ready()))));
+        let started = Arc::clone(&started);
+        tokio::spawn(process::heartbeat::send(move || {
+            Some(started.get().map_or(Readiness::Unready, |(loader, proxy)| readiness(loader, proxy)))
+        }));
     }
     let default = if options.supervised { Destination::Off } else { Destination::Stdout };
     let telemetry = open_telemetry(common, default)?;
@@ -146,8 +149,9 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     }
     configure(&worker, common);
     worker.proxy.terminating_file.get_or_init(|| options.volume.join(TERMINATING_FILE));
+    worker.proxy.reset_key_file.get_or_init(|| options.volume.join("quic-reset.key"));
     worker.members.set_locality(Locality { node: options.node.clone(), zone: options.zone.clone() });
-    loader.get_or_init(|| Arc::clone(&worker.loader));
+    started.get_or_init(|| (Arc::clone(&worker.loader), Arc::clone(&worker.proxy)));
     worker.loader.set_quarantine(startup.quarantine.clone().unwrap_or_default()).await;
     // Once listeners are open, SIGTERM must drain them.
     let signals = ShutdownSignals::new(options.supervised)?;
@@ -157,6 +161,16 @@ pub(super) async fn run(options: &Run) -> anyhow::Result<()> {
     }
     startup.finish();
     serve(&worker, admin, common.drain_timeout, signals, None).await
+}
+
+/// kube-proxy deletes the conntrack entries of UDP flows to a pod that is not ready, and sends their next packets to
+/// another pod. So a draining proxy stays ready until its last QUIC connection has closed.
+fn readiness(loader: &Loader, proxy: &Proxy) -> Readiness {
+    let is_serving = loader.is_ready() || loader.is_draining();
+    if is_serving && proxy.quic_connections.count() > 0 {
+        return Readiness::ReadyWhileDraining;
+    }
+    loader.is_ready().into()
 }
 
 /// Serves a standalone configuration file.

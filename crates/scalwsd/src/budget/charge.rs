@@ -73,7 +73,7 @@ impl Charge {
         Charge { holder, registry, key }
     }
 
-    /// Charges a new stream of this HTTP/2 connection. The stream has the client and the age of the connection.
+    /// Charges a new stream of this multiplexed connection. The stream has the client and the age of the connection.
     pub(crate) fn open_stream(&self) -> Charge {
         let State { since_ns, client, .. } = *self.holder.state.lock();
         let state = State::new(Activity::Request(None), since_ns, client);
@@ -83,6 +83,11 @@ impl Charge {
     /// Returns the budget that this is a part of.
     pub(crate) fn budget(&self) -> Arc<Budget> {
         Arc::clone(&self.holder.budget)
+    }
+
+    /// Returns whether the charge counts for a client.
+    pub(crate) fn has_client(&self) -> bool {
+        self.holder.client().is_some()
     }
 
     /// Attributes the charge to another client.

@@ -1,6 +1,7 @@
 //! Divides the limits of the process, and estimates what connections and requests cost.
 
 use rustix::process::getrlimit;
+use rustls_pki_types::CertificateDer;
 use strum::VariantArray;
 
 /// The memory limit that is assumed if neither the cgroup nor `/proc` can be read. It is the chart's default.
@@ -45,19 +46,26 @@ impl Cost {
     /// The state of an established TLS session.
     pub(super) const TLS_BYTES: u64 = 16 << 10;
     /// The state of a TLS handshake.
-    pub(super) const HANDSHAKE_BYTES: u64 = 24 << 10;
+    pub(crate) const HANDSHAKE_BYTES: u64 = 24 << 10;
     /// The memory of a TLS handshake for each byte received, which is held as read, as a message and parsed. A chain of
     /// tiny certificates expands the most.
-    pub(super) const HANDSHAKE_EXPANSION: u64 = 6;
+    pub(crate) const HANDSHAKE_EXPANSION: u64 = 6;
     /// The memory of a decoded HTTP/2 head with tiny fields, as a multiple of its size limit.
     pub(crate) const HEAD_EXPANSION: usize = 5;
     /// The buffers and header tables of an HTTP/2 connection.
     pub(crate) const HTTP2_BYTES: u64 = 48 << 10;
 
     pub(super) const CLIENT_CONNECTION: Cost = Cost { bytes: 4 << 10, descriptors: 1 };
+    /// It includes the TLS session, and shares the socket of its listener.
+    pub(super) const QUIC_CONNECTION: Cost = Cost { bytes: 64 << 10, descriptors: 0 };
     pub(super) const HTTP2_STREAM: Cost = Cost { bytes: Cost::REQUEST_BYTES, descriptors: 0 };
     /// A connection to a member, the socket of a UDP flow, or a temporary file.
     pub(crate) const DESCRIPTOR: Cost = Cost { bytes: 2 << 10, descriptors: 1 };
+
+    /// Returns the memory of a peer's chain, which is held by rustls, for later verification, and as request headers.
+    pub(crate) fn of_chain(chain: &[CertificateDer<'_>]) -> u64 {
+        chain.iter().map(|one| 3 * (one.len() + size_of_val(one)) as u64).sum()
+    }
 
     pub(super) fn of(self, resource: Resource) -> u64 {
         match resource {

@@ -21,7 +21,7 @@ pub enum Overload {
     Memory,
     /// A request, stream or connection was evicted for lack of file descriptors.
     Descriptors,
-    /// An HTTP/2 connection was closed for sending too many control frames.
+    /// An HTTP/2 or HTTP/3 connection was closed for too many control frames or cancelled requests.
     Http2Flood,
     /// A response was sent uncompressed.
     Compression,

@@ -133,7 +133,7 @@ impl Budget {
     }
 
     /// Returns whether there is memory for buffers that gain little.
-    fn is_plentiful(&self) -> bool {
+    pub(crate) fn is_plentiful(&self) -> bool {
         self.metrics.used(Resource::Memory) <= self.limits.total.bytes / 4
     }
 
@@ -187,6 +187,11 @@ impl Budget {
     /// Charges a new client connection, which is idle until its first request.
     pub fn accept(self: &Arc<Self>, client: IpAddr) -> Charge {
         Charge::new(self, Cost::CLIENT_CONNECTION, Activity::Idle, Some(client_key(client)))
+    }
+
+    /// Charges a new QUIC connection. It counts for no client until its address is validated.
+    pub(crate) fn accept_quic(self: &Arc<Self>) -> Charge {
+        Charge::new(self, Cost::QUIC_CONNECTION, Activity::Idle, None)
     }
 
     /// Charges something that is not evicted until its owner changes its activity.

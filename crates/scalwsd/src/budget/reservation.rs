@@ -53,7 +53,7 @@ impl Reservation {
     }
 
     /// Returns an empty reservation for the same charge.
-    pub(super) fn empty_copy(&self) -> Reservation {
+    pub(crate) fn empty_copy(&self) -> Reservation {
         Reservation::empty(&self.holder)
     }
 

@@ -132,10 +132,8 @@ impl MeteredStream {
 
     /// Replaces the charge for the handshake with that for a session, which keeps the chain of its peer.
     pub(crate) fn end_handshake(&self, peer_chain: &[CertificateDer<'_>]) {
-        // A client's chain is held by rustls, for later verification, and as request headers.
-        let chain_bytes = peer_chain.iter().map(|one| 3 * (one.len() + size_of_val(one)) as u64).sum();
         self.0.handshake_bytes.store(0, Ordering::Relaxed);
-        self.0.memory.set(Part::Certificates, chain_bytes);
+        self.0.memory.set(Part::Certificates, Cost::of_chain(peer_chain));
         self.0.memory.set(Part::Tls, Cost::TLS_BYTES);
     }
 

@@ -13,7 +13,7 @@ const GRPC: &str = "application/grpc";
 
 /// Returns whether this is a gRPC request. gRPC-Web is not.
 pub fn is_request(head: &Parts) -> bool {
-    head.version == Version::HTTP_2 && has_grpc_type(&head.headers)
+    head.version >= Version::HTTP_2 && has_grpc_type(&head.headers)
 }
 
 /// Converts an error that the proxy generated into a gRPC status, and makes a timeout end a response stream with one.

@@ -159,7 +159,7 @@ impl<'a> ForwardContext<'a> {
         // The client may stop sending (RFC 9110 sections 15.5.9 and 15.5.14), or the connection's memory is needed.
         let closes = matches!(status.as_u16(), 408 | 413) || error.reason() == Reason::Overloaded;
         let close_if_needed = move |mut response: Response<ResponseBody>| {
-            if closes && version != Version::HTTP_2 {
+            if closes && version < Version::HTTP_2 {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             response
@@ -225,7 +225,7 @@ impl<'a> ForwardContext<'a> {
         let http2 = plan.destination.pool.is_ok_and(|pool| pool.protocol == UpstreamProtocol::H2);
         record.id = Some(headers::prepare_request(headers, source, http2));
         // HTTP/2 names the host in `:authority` (RFC 9113 section 8.3.1), and HTTP/1.0 may not name it at all.
-        if head.version == Version::HTTP_2 || !headers.contains_key(HOST) {
+        if head.version >= Version::HTTP_2 || !headers.contains_key(HOST) {
             let authority = source.authority.written.as_str().try_into().map_err(|_| SendError::invalid_request())?;
             headers.insert(HOST, authority);
         }

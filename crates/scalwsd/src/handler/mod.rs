@@ -1,6 +1,7 @@
 //! Handles a request: validates it, finds its route, checks the policies and runs the action.
 
 mod action;
+mod alt_svc;
 mod login;
 mod routing;
 
@@ -10,11 +11,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use http::header::ALT_SVC;
 use http::request::Parts;
-use http::{Response, StatusCode, Version};
-use router::{EarlyResponse, Hop, MatchBudget, Reason, RequestInfo};
+use http::{HeaderValue, Response, StatusCode, Version};
+use router::{EarlyResponse, Hop, HostSettings, MatchBudget, Reason, RequestInfo};
 use tokio::sync::watch;
 
+use self::alt_svc::Http3Ports;
 use self::routing::{Routed, Unrouted};
 use crate::budget::{Budget, Charge, Reservation};
 use crate::forward::{denied, describe_error, grpc, grpc_web, is_local_error};
@@ -44,10 +47,15 @@ pub struct Proxy {
     pub drain_timeout: Duration,
     /// Health checks fail while this file exists.
     pub(crate) terminating_file: OnceLock<PathBuf>,
+    /// Where the key of QUIC's stateless resets outlives this process.
+    pub(crate) reset_key_file: OnceLock<PathBuf>,
+    pub(crate) http3_ports: Http3Ports,
     /// The metrics and the access log.
     pub telemetry: Arc<Telemetry>,
     /// The open client connections.
     pub connections: Arc<OpenConnections>,
+    /// Those of the open connections that use QUIC.
+    pub quic_connections: Arc<OpenConnections>,
     /// The memory and file descriptors that traffic may use.
     pub budget: Arc<Budget>,
 }
@@ -55,12 +63,23 @@ pub struct Proxy {
 impl Proxy {
     /// Creates a proxy with an empty configuration.
     pub fn new(telemetry: Telemetry, budget: Arc<Budget>, drain_timeout: Duration) -> Arc<Proxy> {
-        let connections = OpenConnections::new(telemetry.metrics.connections_active.clone());
-        let snapshot = ArcSwap::default();
-        let reloads = watch::Sender::new(());
-        let telemetry = Arc::new(telemetry);
-        let terminating_file = OnceLock::new();
-        Arc::new(Proxy { snapshot, reloads, drain_timeout, terminating_file, telemetry, connections, budget })
+        Arc::new(Proxy {
+            snapshot: ArcSwap::default(),
+            reloads: watch::Sender::new(()),
+            drain_timeout,
+            terminating_file: OnceLock::new(),
+            reset_key_file: OnceLock::new(),
+            http3_ports: Http3Ports::default(),
+            connections: OpenConnections::new(telemetry.metrics.connections_active.clone()),
+            quic_connections: OpenConnections::new(telemetry.metrics.quic_connections_active.clone()),
+            telemetry: Arc::new(telemetry),
+            budget,
+        })
+    }
+
+    /// Returns whether the supervisor has begun the drain delay.
+    pub(crate) fn is_terminating(&self) -> bool {
+        self.terminating_file.get().is_some_and(|file| file.exists())
     }
 
     /// Returns the metrics.
@@ -91,7 +110,7 @@ impl Handler {
 
     /// Returns whether load balancers should send new connections here.
     fn is_healthy(&self) -> bool {
-        !self.is_draining() && !self.proxy.terminating_file.get().is_some_and(|file| file.exists())
+        !self.is_draining() && !self.proxy.is_terminating()
     }
 
     /// Returns the response to an HTTP/1 request whose head was rejected with `status`. `head` has what is known of it.
@@ -161,6 +180,9 @@ impl Handler {
         }
 
         let mut decoration = Decoration::new(options, host.as_ref().or(sni_host.as_ref()), client, head);
+        if options.http3 && host.as_ref().and_then(MatchedHost::host).is_some_and(|host| host.serves_https()) {
+            decoration.alt_svc = self.proxy.http3_ports.alt_svc(peer.listener.port, &authority.written);
+        }
         let routed = match routing::route(
             &snapshot,
             listener,
@@ -308,6 +330,7 @@ struct Decoration<'a> {
     options: &'a ListenerOptions,
     with_hsts: bool,
     grpc_errors: bool,
+    alt_svc: Option<HeaderValue>,
     computed_headers: HeaderEdits,
 }
 
@@ -317,7 +340,7 @@ impl<'a> Decoration<'a> {
         let host = host.map(MatchedHost::options).unwrap_or_default();
         let with_hsts = client.https && !host.omit_hsts;
         let grpc_errors = host.grpc_errors && grpc::is_request(head);
-        Decoration { options, with_hsts, grpc_errors, computed_headers: HeaderEdits::default() }
+        Decoration { options, with_hsts, grpc_errors, alt_svc: None, computed_headers: HeaderEdits::default() }
     }
 
     /// Expands the variables of the response headers, before the request's headers are changed.
@@ -331,7 +354,11 @@ impl<'a> Decoration<'a> {
     }
 
     fn apply(&self, response: Response<ResponseBody>) -> Response<ResponseBody> {
-        let response = if self.grpc_errors { grpc::convert_errors(response) } else { response };
+        let mut response = if self.grpc_errors { grpc::convert_errors(response) } else { response };
+        // First, so that the headers of the listener and the route can replace or remove it.
+        if let Some(alt_svc) = &self.alt_svc {
+            response.headers_mut().insert(ALT_SVC, alt_svc.clone());
+        }
         let mut response = self.options.decorate(response, self.with_hsts);
         self.computed_headers.apply_exact(response.headers_mut());
         response
@@ -387,7 +414,7 @@ async fn admit(
         fragment,
         route: route::id(found, checks),
         responder: routed.responder,
-        has_http2_backend: head.version == Version::HTTP_2 && route.has_http2_backend(),
+        has_http2_backend: head.version >= Version::HTTP_2 && route.has_http2_backend(),
         rewrites_path,
         login_cookies,
         logins: &routed.logins,

@@ -223,9 +223,9 @@ fn misdirected(record: Box<RequestRecord>, version: Version) -> Response<Respons
     with_connection_close(local_response(record, Reason::Misdirected, StatusCode::MISDIRECTED_REQUEST), version)
 }
 
-/// Adds `Connection: close`, except on HTTP/2, which forbids it.
+/// Adds `Connection: close`, except on HTTP/2 and HTTP/3, which forbid it.
 fn with_connection_close(mut response: Response<ResponseBody>, version: Version) -> Response<ResponseBody> {
-    if version != Version::HTTP_2 {
+    if version < Version::HTTP_2 {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response

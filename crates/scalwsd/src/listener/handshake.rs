@@ -2,9 +2,11 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ListenerName;
 use http::StatusCode;
 use proxy_api::traffic::TrafficSample;
 use router::Reason;
@@ -15,17 +17,17 @@ use super::client_hello;
 use super::connection::{Accepted, Version, serve_tls};
 use super::shutdown::stopped;
 use super::stream::{Payload, Stream};
+use super::tls_lookup::{self, Answer};
 use crate::budget::MeteredStream;
 use crate::handler::Proxy;
 use crate::protocol::headers::subrequest::TlsMark;
 use crate::protocol::http1::Connection;
 use crate::protocol::socket::TlsSocket;
-use crate::snapshot::{Handshake, Protocol, is_unrouted_stream};
 use crate::tls::Server;
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
 use crate::upstream::SendError;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A fatal alert `unrecognized_name` as a TLS record (RFC 8446 sections 5.1 and 6.2, RFC 6066 section 3).
 const UNRECOGNIZED_NAME: [u8; 7] = [21, 3, 3, 0, 2, 2, 112];
@@ -58,46 +60,17 @@ enum Established {
 }
 
 /// Returns `None` to reject the handshake with an alert.
-///
-/// Without SNI, the catch-all host applies. But the requests may be for any host, so the owner of the catch-all can
-/// neither fail the handshake nor replace the default certificate.
-fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>, name: &str) -> Option<Decision> {
+fn decide(proxy: &Proxy, accepted: &Accepted, hello: &ClientHello<'_>) -> Option<Decision> {
     let snapshot = proxy.snapshot.load();
-    let Protocol::Tls(termination, unknown) = &snapshot.listeners.get(&accepted.listener)?.protocol else {
-        return None;
-    };
-
-    let host = snapshot.router.find_host(accepted.listener, name);
-    let host = host.filter(|host| !matches!(unknown, Handshake::Terminate { .. }) || !is_unrouted_stream(host));
-    let handshake = match &host {
-        None => unknown,
-        Some(host) if name.is_empty() => match host.host().and_then(|host| host.handshake()) {
-            None | Some(Handshake::Refuse | Handshake::Close) => unknown,
-            Some(handshake) => handshake,
-        },
-        // Never fall back to another host.
-        Some(host) => host.host()?.handshake()?,
-    };
-
-    let server = match handshake {
-        Handshake::Terminate { certificates, client_auth } => {
-            let server = if name.is_empty() {
-                let deferred = client_auth.as_ref().map(|auth| Arc::new(auth.deferred()));
-                termination.server(Some(&termination.without_sni(certificates.as_ref(), hello)), deferred.as_ref())?
-            } else {
-                termination.server(certificates.as_ref(), client_auth.as_ref())?
-            };
-            return Some(Decision::Http { server, client_auth: client_auth.clone() });
-        }
-        Handshake::Stream { terminate: Some(certificates) } => Some(termination.stream_server(certificates, hello)),
-        Handshake::Stream { terminate: None } | Handshake::Passthrough(_) => None,
-        Handshake::Close => return Some(Decision::Close),
-        Handshake::Refuse => return None,
+    let server = match tls_lookup::find(&snapshot, accepted.listener, hello)? {
+        Answer::Http { server, client_auth } => return Some(Decision::Http { server, client_auth }),
+        Answer::Stream { server } => server,
+        Answer::Close => return Some(Decision::Close),
     };
 
     // What remains is a TLS stream, which is routed before the handshake continues.
     let mark = hello.alpn().and_then(TlsMark::parse);
-    let stream = Stream::route(proxy, &snapshot, accepted, Some(name), mark);
+    let stream = Stream::route(proxy, &snapshot, accepted, Some(tls_lookup::server_name(hello)), mark);
     Some(stream.map_or(Decision::Close, |stream| Decision::Stream { stream: Box::new(stream), server }))
 }
 
@@ -149,17 +122,14 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
             proxy.telemetry.traffic.record_unreadable();
         }
     })?;
-    let (decision, server_name) = {
-        let hello = hello.client_hello();
-        let name = hello.server_name().unwrap_or("");
-        let name = name.strip_suffix('.').unwrap_or(name);
-        (decide(proxy, accepted, &hello, name), Box::from(name))
-    };
+    let server_name: Box<str> = tls_lookup::server_name(&hello.client_hello()).into();
+    let decision = decide(proxy, accepted, &hello.client_hello());
 
     match decision {
         Some(Decision::Http { server, client_auth }) => {
             let handshake = server.accept(hello, socket).await;
-            let socket = handshake.inspect_err(|_| sample_failure(proxy, accepted, &server_name))?;
+            let client = accepted.client.ip();
+            let socket = handshake.inspect_err(|_| sample_failure(proxy, accepted.listener, client, &server_name))?;
             let chain = socket.get_ref().1.peer_certificates().unwrap_or_default();
             let client_auth = client_auth.map(|auth| Box::new(PresentedChain::verify(&auth, chain)));
             let version = match socket.get_ref().1.alpn_protocol() {
@@ -197,11 +167,11 @@ async fn handshake(proxy: &Proxy, mut socket: MeteredStream, accepted: &Accepted
     }
 }
 
-fn sample_failure(proxy: &Proxy, accepted: &Accepted, server_name: &str) {
+pub(super) fn sample_failure(proxy: &Proxy, listener: ListenerName, client: IpAddr, server_name: &str) {
     let traffic = &proxy.telemetry.traffic;
     if traffic.is_on()
-        && let Some(host) = proxy.snapshot.load().router.find_host(accepted.listener, server_name)
+        && let Some(host) = proxy.snapshot.load().router.find_host(listener, server_name)
     {
-        traffic.record(&host.name().domain.to_string(), "", accepted.client.ip(), TrafficSample::HANDSHAKE_FAILED);
+        traffic.record(&host.name().domain.to_string(), "", client, TrafficSample::HANDSHAKE_FAILED);
     }
 }

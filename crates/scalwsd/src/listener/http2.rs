@@ -4,8 +4,8 @@ use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::task::{Context, Poll, ready};
-use std::time::{Duration, SystemTime};
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use config::ClientLimits;
@@ -13,15 +13,15 @@ use futures_util::future::Either;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream};
-use http::header::{CONTENT_LENGTH, DATE};
-use http::{HeaderMap, HeaderValue, Method, Request, Response};
+use http::header::DATE;
+use http::{HeaderMap, Method, Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Body;
-use tokio::task::coop::has_budget_remaining;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::boxed_future::box_in_place;
 use super::client_stream::ReadBurst;
+use super::multiplexing::{Activity, MIN_DEADLINE_NS, in_turn, prepare_response_headers};
 use super::shutdown::stopped;
 use super::upload_window::{LARGE_WINDOW, UploadWindow};
 use crate::budget::{Charge, ConnectionMemory, Cost, poll_turn};
@@ -29,15 +29,11 @@ use crate::clock;
 use crate::handler::Handler;
 use crate::peer::Peer;
 use crate::protocol::body::ReceivedBody;
-use crate::protocol::headers::{excess_memory, remove_hop_by_hop};
+use crate::protocol::headers::excess_memory;
 use crate::protocol::http1::Connection;
 use crate::protocol::http2::{CONNECTION_WINDOW, MAX_STREAMS, SEND_BUFFER, STREAM_WINDOW, enable_keepalive, send_body};
 use crate::protocol::http2_flood::Allowance;
 use crate::protocol::socket::Socket;
-
-/// A client that resets a stream after waiting this long has hit a deadline, and is not flooding.
-/// [`MAX_STREAMS`] limits the rate of such streams to that of a backend with this latency.
-const MIN_DEADLINE_NS: u64 = 50_000_000;
 
 /// What the streams of a connection share.
 pub(super) struct ConnectionContext<'a> {
@@ -131,17 +127,6 @@ fn settings(limits: &ClientLimits) -> h2::server::Builder {
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW);
     builder
-}
-
-/// What a connection is doing. A new stream makes it `Serving` from any state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Activity {
-    /// At least one request is being handled. The idle timer does not apply.
-    Serving,
-    /// Every response has been passed to h2, which may still be sending the end of one.
-    Flushing,
-    /// No stream is open.
-    Idle,
 }
 
 /// The state of a connection after its handshake, apart from its streams.
@@ -327,28 +312,4 @@ fn serve_stream(
             Err(error) => tracing::debug!(%error, "failed to send an HTTP/2 response"),
         }
     }
-}
-
-/// Removes the headers that HTTP/2 forbids (RFC 9113 section 8.2.2), and adds `Date` and `Content-Length` if missing.
-fn prepare_response_headers(headers: &mut HeaderMap, body_length: Option<u64>) {
-    remove_hop_by_hop(headers);
-    if !headers.contains_key(DATE)
-        && let Ok(now) = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now()))
-    {
-        headers.insert(DATE, now);
-    }
-    if let Some(length @ 1..) = body_length {
-        headers.entry(CONTENT_LENGTH).or_insert_with(|| length.into());
-    }
-}
-
-/// Polls a stream's future. If a sibling has used up Tokio's budget or the task's turn, this queues the stream ahead of
-/// that sibling.
-fn in_turn<F: Future>(future: Pin<&mut F>, cx: &mut Context<'_>) -> Poll<F::Output> {
-    if !has_budget_remaining() {
-        cx.waker().wake_by_ref();
-        return Poll::Pending;
-    }
-    ready!(poll_turn(cx));
-    future.poll(cx)
 }

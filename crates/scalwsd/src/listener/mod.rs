@@ -1,4 +1,4 @@
-//! Opens and closes listeners to match the configuration, and runs their accept loops and UDP relays.
+//! Opens and closes listeners to match the configuration, and runs their accept loops, QUIC ports and UDP relays.
 
 mod boxed_future;
 mod client_hello;
@@ -7,15 +7,19 @@ mod connection;
 mod handshake;
 mod http1;
 mod http2;
+mod multiplexing;
 mod proxy_protocol;
+mod quic;
 mod shutdown;
 mod stream;
+mod tls_lookup;
 mod udp;
 mod upload_window;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +36,7 @@ use crate::protocol::socket;
 use crate::resource::{Fault, Faults};
 use crate::snapshot::{Protocol, Snapshot};
 use connection::Accepted;
+use quic::QuicListener;
 use udp::{FlowBudget, Relay};
 
 /// The source of listening sockets.
@@ -49,6 +54,8 @@ pub struct Listeners {
     proxy: Arc<Proxy>,
     sockets: Sockets,
     running: BTreeMap<ListenerName, Running>,
+    /// Stops the HTTP/3 server of a UDP port. Its task then continues until its connections have drained.
+    http3: BTreeMap<u16, watch::Sender<bool>>,
     faults: BTreeMap<ListenerName, Fault>,
     flow_budget: Arc<FlowBudget>,
 }
@@ -63,7 +70,14 @@ impl Listeners {
     /// Creates an empty set.
     pub fn new(proxy: Arc<Proxy>, sockets: Sockets) -> Listeners {
         let flow_budget = FlowBudget::new(proxy.budget.limits().flows);
-        Listeners { proxy, sockets, running: BTreeMap::new(), faults: BTreeMap::new(), flow_budget }
+        Listeners {
+            proxy,
+            sockets,
+            running: BTreeMap::new(),
+            http3: BTreeMap::new(),
+            faults: BTreeMap::new(),
+            flow_budget,
+        }
     }
 
     /// Closes the listeners that are not in `snapshot` and drains their connections.
@@ -73,6 +87,12 @@ impl Listeners {
             self.running.keys().filter(|name| !snapshot.listeners.contains_key(name)).copied().collect();
         for name in gone {
             self.close(name).await;
+        }
+
+        let gone: Vec<u16> = self.http3.keys().filter(|port| !wants_http3(snapshot, **port)).copied().collect();
+        for port in gone {
+            self.stop_http3(port);
+            self.release(ListenerName { transport: Transport::Udp, port }).await;
         }
     }
 
@@ -95,15 +115,54 @@ impl Listeners {
                 }
             }
         }
+        self.open_missing_http3().await;
+    }
+
+    /// Opens the UDP ports that open listeners lack for HTTP/3. A failure is not a fault, because clients use TCP.
+    pub async fn open_missing_http3(&mut self) {
+        let snapshot = self.proxy.snapshot.load_full();
+        let is_missing =
+            |name: &&ListenerName| wants_http3(&snapshot, name.port) && !self.http3.contains_key(&name.port);
+        let missing: Vec<ListenerName> = self.running.keys().filter(is_missing).copied().collect();
+
+        for name in missing {
+            if let Err(error) = self.open_http3(name).await {
+                tracing::warn!(listener = %name, %error, repeats = true, "failed to open the UDP port for HTTP/3; retrying");
+            }
+        }
+    }
+
+    async fn open_http3(&mut self, tcp: ListenerName) -> Result<(), KeeperError> {
+        let name = ListenerName { transport: Transport::Udp, port: tcp.port };
+        let socket = self.bind(name).await?;
+        let (stop, stopping) = watch::channel(false);
+        let listener = QuicListener::new(Arc::clone(&self.proxy), tcp, socket, stopping);
+        tokio::spawn(listener.map_err(|error| bind_error(name, &error))?.run());
+
+        tracing::info!(listener = %name, "listening");
+        self.proxy.http3_ports.insert(name.port);
+        self.http3.insert(name.port, stop);
+        Ok(())
+    }
+
+    fn stop_http3(&mut self, port: u16) {
+        self.proxy.http3_ports.remove(port);
+        if let Some(stop) = self.http3.remove(&port) {
+            stop.send_replace(true);
+        }
+    }
+
+    async fn bind(&mut self, name: ListenerName) -> Result<OwnedFd, KeeperError> {
+        let transport = keeper_transport(name);
+        match &mut self.sockets {
+            Sockets::Keeper(keeper) => keeper.listen(transport, name.port).await,
+            Sockets::Own => process::sockets::bind(transport, name.port).map_err(|error| bind_error(name, &error)),
+        }
     }
 
     async fn open(&mut self, name: ListenerName) -> Result<Running, KeeperError> {
-        let transport = keeper_transport(name);
-        let bind_error = |error: io::Error| KeeperError::from_bind(transport, name.port, &error);
-        let socket = match &mut self.sockets {
-            Sockets::Keeper(keeper) => keeper.listen(transport, name.port).await?,
-            Sockets::Own => process::sockets::bind(transport, name.port).map_err(bind_error)?,
-        };
+        let socket = self.bind(name).await?;
+        let bind_error = |error: io::Error| bind_error(name, &error);
 
         let proxy = Arc::clone(&self.proxy);
         let (stop, stopping) = watch::channel(false);
@@ -130,6 +189,10 @@ impl Listeners {
         {
             tracing::error!(listener = %name, %error, "accept loop failed");
         }
+        self.release(name).await;
+    }
+
+    async fn release(&mut self, name: ListenerName) {
         tracing::info!(listener = %name, "listener closed");
         if let Sockets::Keeper(keeper) = &mut self.sockets
             && let Err(error) = keeper.release(keeper_transport(name), name.port).await
@@ -140,6 +203,9 @@ impl Listeners {
 
     /// Stops all accept loops and shuts connections down gracefully.
     pub async fn drain(&mut self) {
+        while let Some(port) = self.http3.keys().next().copied() {
+            self.stop_http3(port);
+        }
         for running in self.running.values() {
             running.stop.send_replace(true);
         }
@@ -156,8 +222,20 @@ impl Listeners {
 
     /// Returns the names of the listeners that accept connections, such as `tcp/443`.
     pub fn listening(&self) -> Vec<String> {
-        self.running.iter().filter(|(_, r)| !r.accepting.is_finished()).map(|(name, _)| name.to_string()).collect()
+        let accepting = self.running.iter().filter(|(_, r)| !r.accepting.is_finished()).map(|(name, _)| *name);
+        let http3 = self.http3.keys().map(|port| ListenerName { transport: Transport::Udp, port: *port });
+        accepting.chain(http3).map(|name| name.to_string()).collect()
     }
+}
+
+/// Returns whether the TLS listener on `port` has HTTP/3, and no UDP listener has that port.
+fn wants_http3(snapshot: &Snapshot, port: u16) -> bool {
+    let listener = |transport: Transport| snapshot.listeners.get(&ListenerName { transport, port });
+    listener(Transport::Tcp).is_some_and(|tcp| tcp.options.http3) && listener(Transport::Udp).is_none()
+}
+
+fn bind_error(name: ListenerName, error: &io::Error) -> KeeperError {
+    KeeperError::from_bind(keeper_transport(name), name.port, error)
 }
 
 fn keeper_transport(name: ListenerName) -> process::sockets::Transport {

@@ -8,6 +8,7 @@ pub(crate) mod http2;
 pub(crate) mod http2_flood;
 pub mod http3;
 pub(crate) mod pipe;
+pub(crate) mod quic;
 pub(crate) mod socket;
 pub mod validate;
 

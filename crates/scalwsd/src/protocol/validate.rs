@@ -43,7 +43,7 @@ pub fn check(head: &Parts, tls: bool) -> Result<Authority, Rejection> {
     if head.method == Method::CONNECT {
         return Err(Rejection { status: StatusCode::METHOD_NOT_ALLOWED, why: "CONNECT is not supported" });
     }
-    let authority = if head.version == Version::HTTP_2 { authority_h2(head)? } else { authority_h1(head, tls)? };
+    let authority = if head.version >= Version::HTTP_2 { authority_h2(head)? } else { authority_h1(head, tls)? };
     if !head.uri.path().starts_with('/') {
         return Err(Rejection::bad("the request target is not a path"));
     }

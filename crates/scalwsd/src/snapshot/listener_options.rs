@@ -14,6 +14,8 @@ pub struct ListenerOptions {
     pub proxy_protocol: Networks,
     /// Trusted proxies and request header changes.
     pub forwarding: ForwardingOptions,
+    /// Whether the UDP port with the same number serves HTTP/3.
+    pub http3: bool,
     /// Client timeouts and the request head limit.
     pub clients: ClientLimits,
     /// The idle timeout of streams and UDP flows, unless it is the default.
@@ -54,6 +56,7 @@ impl ListenerOptions {
                 underscores: options.underscores_in_headers,
                 request_headers: HeaderEdits::compile(&options.request_headers)?,
             },
+            http3: options.http3,
             clients: options.clients,
             stream_idle_ms: options.stream_idle_ms,
             response_headers: HeaderEdits::compile(&options.response_headers)?,

@@ -48,6 +48,8 @@ pub struct Metrics {
     pub connections: Counter,
     /// Open client connections.
     pub connections_active: Gauge,
+    /// Those of them that use QUIC.
+    pub quic_connections_active: Gauge,
     /// Whether a third of the drain timeout has passed.
     pub is_drain_slow: AtomicBool,
     undrained: Gauge,
@@ -171,6 +173,7 @@ impl Metrics {
             requests_active: gauge(r, "requests_active", "Requests in flight"),
             connections: counter(r, "connections", "Accepted client connections"),
             connections_active: gauge(r, "connections_active", "Open client connections"),
+            quic_connections_active: gauge(r, "quic_connections_active", "Open client connections that use HTTP/3"),
             is_drain_slow: AtomicBool::new(false),
             undrained: gauge(
                 r,

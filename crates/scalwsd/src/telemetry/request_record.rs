@@ -154,7 +154,7 @@ impl RequestRecord {
             tries: 0,
             failed_attempts: Vec::new(),
             before_last_attempt: Duration::ZERO,
-            is_grpc: head.version == Version::HTTP_2 && head.method == Method::POST && has_grpc_type(&head.headers),
+            is_grpc: head.version >= Version::HTTP_2 && head.method == Method::POST && has_grpc_type(&head.headers),
             backend_grpc_status: None,
             head_memory: None,
             slots: Vec::new(),
@@ -317,7 +317,7 @@ impl RequestRecord {
         let peer = Client::from(self.peer.client);
         let direct = peer.address == self.client.address;
         let target = match self.target.path_and_query() {
-            Some(path) if self.version == Version::HTTP_2 || self.target.scheme().is_none() => Cow::from(path.as_str()),
+            Some(path) if self.version >= Version::HTTP_2 || self.target.scheme().is_none() => Cow::from(path.as_str()),
             _ => self.target.to_string().into(),
         };
 
@@ -327,6 +327,7 @@ impl RequestRecord {
             peer: if direct { None } else { Some(peer) },
             port: self.peer.listener.port,
             protocol: match self.version {
+                Version::HTTP_3 => "HTTP/3.0",
                 Version::HTTP_2 => "HTTP/2.0",
                 Version::HTTP_10 => "HTTP/1.0",
                 _ => "HTTP/1.1",

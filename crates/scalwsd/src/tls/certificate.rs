@@ -63,10 +63,16 @@ pub struct Candidates {
     pub(super) keys: Vec<Certificate>,
     /// The namespace of the largest RSA key, in whose queue the handshakes wait. Otherwise a tenant could list a shared
     /// certificate first, and fill its queue with slow signatures.
-    pub(super) rsa_owner: Option<BackendId>,
+    pub(crate) rsa_owner: Option<BackendId>,
 }
 
 impl Candidates {
+    /// Returns the size of the largest chain.
+    pub(crate) fn chain_bytes(&self) -> u64 {
+        let size = |key: &Certificate| key.certified.cert.iter().map(|one| one.len() as u64).sum();
+        self.keys.iter().map(size).max().unwrap_or(0)
+    }
+
     /// Appends a certificate of `namespace`.
     pub(crate) fn push(&mut self, namespace: &str, certificate: Certificate) {
         let certified = &certificate.certified;

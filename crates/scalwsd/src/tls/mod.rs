@@ -17,7 +17,7 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{ConfigBuilder, ServerConfig, WantsVerifier};
 use tokio_rustls::server::{StartHandshake, TlsStream};
 
-use crate::budget::{self, BackendId, MeteredStream, TlsRole};
+use crate::budget::{self, MeteredStream, TlsRole};
 use certificate::Candidates;
 use client_auth::ClientAuth;
 use ticketer::HostTicketer;
@@ -47,7 +47,7 @@ pub struct Termination {
 /// The server side of one handshake.
 pub(crate) struct Server {
     config: Arc<ServerConfig>,
-    rsa_owner: Option<BackendId>,
+    pub(crate) certificates: Arc<Candidates>,
 }
 
 impl Tls {
@@ -123,7 +123,7 @@ impl Termination {
         // `sslnegotiation=direct` they offer nothing else and fail without it.
         let offered = hello.alpn().into_iter().flatten();
         server.alpn_protocols = offered.filter(|protocol| *protocol == b"postgresql").map(<[u8]>::to_vec).collect();
-        Server { config: Arc::new(server), rsa_owner: certificates.rsa_owner }
+        Server { config: Arc::new(server), certificates: Arc::clone(certificates) }
     }
 
     /// Returns the certificates for a client without SNI. Those of the catch-all come before a self-signed default.
@@ -146,28 +146,35 @@ impl Termination {
         client_auth: Option<&Arc<ClientAuth>>,
     ) -> Option<Server> {
         let certificates = Arc::clone(own.or(self.default.as_ref())?);
-        let rsa_owner = certificates.rsa_owner;
         let Some(client_auth) = client_auth.cloned() else {
             let mut server = self.template.clone();
             server.ticketer = Arc::new(HostTicketer::new(&self.ticketer, &certificates));
-            server.cert_resolver = certificates;
-            return Some(Server { config: Arc::new(server), rsa_owner });
+            server.cert_resolver = Arc::clone(&certificates) as _;
+            return Some(Server { config: Arc::new(server), certificates });
         };
-        let mut server = self.versions.clone().with_client_cert_verifier(client_auth).with_cert_resolver(certificates);
+        let builder = self.versions.clone().with_client_cert_verifier(client_auth);
+        let mut server = builder.with_cert_resolver(Arc::clone(&certificates) as _);
         server.alpn_protocols.clone_from(&self.template.alpn_protocols);
         // Disable resumption, so that every connection proves possession of its key.
         server.session_storage = Arc::clone(&self.template.session_storage);
         server.send_tls13_tickets = 0;
-        Some(Server { config: Arc::new(server), rsa_owner })
+        Some(Server { config: Arc::new(server), certificates })
     }
 }
 
 impl Server {
+    /// Returns the configuration for a handshake over QUIC.
+    pub(crate) fn into_http3(self) -> ServerConfig {
+        let mut config = Arc::unwrap_or_clone(self.config);
+        config.alpn_protocols = vec![b"h3".to_vec()];
+        config
+    }
+
     /// Completes the handshake that began with `hello`.
     pub(crate) async fn accept(self, hello: Accepted, socket: MeteredStream) -> io::Result<TlsStream<MeteredStream>> {
         // `into_stream` already signs.
         let handshake = async move { StartHandshake::from_parts(hello, socket).into_stream(self.config).await };
-        let Some(owner) = self.rsa_owner else { return handshake.await };
+        let Some(owner) = self.certificates.rsa_owner else { return handshake.await };
         budget::offload_rsa(TlsRole::Server(owner), Box::pin(handshake)).await
     }
 }

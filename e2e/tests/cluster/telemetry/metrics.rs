@@ -32,7 +32,7 @@ const STORE: &str = "it needs a fleet-wide rate limit; clients/rate_limit_store.
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 27] = [
+const STAY: [(&str, &str); 28] = [
     ("scalws_controller_webhook_requests", WEBHOOK),
     ("scalws_controller_webhook_review_seconds", WEBHOOK),
     ("scalws_controller_acme_hosts", ACME),
@@ -53,6 +53,7 @@ const STAY: [(&str, &str); 27] = [
     ("scalwsd_overload_refusals", "it needs an overloaded proxy; the tests of scalwsd move it"),
     ("scalwsd_upstream_retries_refused", "it needs over 10 retries to one backend; the tests of scalwsd move it"),
     ("scalwsd_connections_undrained", "it needs a proxy that shuts down; monitoring/outages.rs checks it"),
+    ("scalwsd_quic_connections_active", "it needs HTTP/3; the tests of scalwsd move it"),
     ("scalwsd_rate_limit_store_checks", STORE),
     ("scalwsd_rate_limit_store_fallbacks", STORE),
     ("scalwsd_streams", STREAMS),

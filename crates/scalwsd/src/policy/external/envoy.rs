@@ -49,6 +49,7 @@ impl CheckRequest<'_> {
         let protocol = match source.version {
             Version::HTTP_10 => "HTTP/1.0",
             Version::HTTP_2 => "HTTP/2",
+            Version::HTTP_3 => "HTTP/3",
             _ => "HTTP/1.1",
         };
         let http = wire::HttpRequest {

@@ -158,7 +158,7 @@ async fn read_body(
 ) -> Result<BodyStart, Denial> {
     let is_empty = body.length() == Some(0);
     // The client of a streaming call may wait for a response before it sends anything more. Any client can claim that.
-    let is_grpc = input.source.version == Version::HTTP_2 && has_grpc_type(input.info.headers);
+    let is_grpc = input.source.version >= Version::HTTP_2 && has_grpc_type(input.info.headers);
     let may_stream = is_grpc && input.has_http2_backend;
     if is_empty || settings.body_bytes == 0 || (settings.partial_body && may_stream) {
         return Ok(BodyStart { data: Bytes::new(), is_complete: is_empty });

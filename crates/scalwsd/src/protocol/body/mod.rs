@@ -1,6 +1,7 @@
 //! Streams and buffers message bodies, enforcing size limits and timeouts.
 
 mod buffer;
+mod http3;
 mod quotas;
 mod received;
 mod replay;
@@ -8,6 +9,7 @@ mod request;
 mod response;
 
 pub(crate) use buffer::FREE_BYTES;
+pub(crate) use http3::Http3Request;
 pub use quotas::{Account, Buffers};
 pub use received::ReceivedBody;
 pub use request::{BodyStart, Oversize, Progress, RequestBody, Stage, UnreadBody};

@@ -1,4 +1,4 @@
-//! Provides one type for the bodies that clients and members send over HTTP/1 and HTTP/2.
+//! Provides one type for the bodies that clients and members send over any version of HTTP.
 //!
 //! Unread HTTP/2 data is copied into one buffer as it arrives. Left in h2's queue, each frame would keep a whole read
 //! buffer alive, and many small frames would fail the connection.
@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::http3::Http3Request;
 use super::{BodyError, Polled};
 use crate::budget::{self, Charge, Reservation};
 use crate::protocol::headers::account_for_trailers;
@@ -39,6 +40,7 @@ enum Kind {
     Empty,
     Http1(IncomingBody),
     Http2(Box<Http2Body>),
+    Http3(Box<Http3Request>),
     Stored(Box<StoredBody>),
     Prefixed(Box<PrefixedBody>),
     /// The mutex only makes it `Sync`.
@@ -128,6 +130,14 @@ impl ReceivedBody {
         })))
     }
 
+    /// Continues with the body of an HTTP/3 request whose head has been read.
+    pub(crate) fn http3(request: Http3Request) -> ReceivedBody {
+        if request.is_end_stream() {
+            return ReceivedBody::default();
+        }
+        ReceivedBody(Kind::Http3(Box::new(request)))
+    }
+
     /// Returns whether the peer has sent all of the body.
     pub(crate) fn is_received(&self) -> bool {
         match &self.0 {
@@ -136,6 +146,7 @@ impl ReceivedBody {
             Kind::Converted(body) => body.lock().is_end_stream(),
             Kind::Http1(body) => body.is_received(),
             Kind::Http2(body) => body.inbox.lock().is_closed,
+            Kind::Http3(body) => body.is_received(),
         }
     }
 
@@ -247,6 +258,7 @@ impl Body for ReceivedBody {
             Kind::Empty => Poll::Ready(None),
             Kind::Http1(body) => body.poll_frame(cx).map(|frame| frame.map_err(BodyError::http).transpose()),
             Kind::Http2(body) => body.poll_frame(cx),
+            Kind::Http3(body) => body.poll_frame(cx),
             Kind::Converted(body) => Pin::new(body.get_mut()).poll_frame(cx),
             Kind::Stored(body) if body.data.is_empty() => {
                 Poll::Ready(body.trailers.take().map(Frame::trailers).map(Ok))
@@ -261,6 +273,7 @@ impl Body for ReceivedBody {
         match &self.0 {
             Kind::Empty => true,
             Kind::Http1(body) => body.remaining() == Some(0),
+            Kind::Http3(body) => body.is_end_stream(),
             Kind::Converted(body) => body.lock().is_end_stream(),
             Kind::Stored(body) => body.data.is_empty() && body.trailers.is_none(),
             Kind::Prefixed(body) => body.start.is_empty() && body.rest.is_end_stream(),
@@ -282,6 +295,7 @@ impl Body for ReceivedBody {
                 None => SizeHint::new(),
             },
             Kind::Http2(body) => body.remaining.map_or_else(SizeHint::new, SizeHint::with_exact),
+            Kind::Http3(body) => body.remaining().map_or_else(SizeHint::new, SizeHint::with_exact),
         }
     }
 }

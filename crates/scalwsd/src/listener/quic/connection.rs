@@ -1,0 +1,240 @@
+//! Serves HTTP/3 on an established QUIC connection. One task runs the transport and all streams, as for HTTP/2.
+
+use std::future::{pending, poll_fn};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use futures_util::future::Either;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use parking_lot::Mutex;
+use quinn_proto::Dir;
+use tokio::sync::watch;
+use tokio::time::{Instant, Sleep, sleep};
+
+use super::control::{self, ControlStream};
+use super::request::{self, ConnectionContext, Outcome};
+use super::settings::SEND_WINDOW_MIN;
+use super::socket::Socket;
+use super::transport::{Inbox, Transport};
+use crate::budget::{Overload, Reservation};
+use crate::clock;
+use crate::listener::boxed_future::box_in_place;
+use crate::listener::multiplexing::Activity;
+use crate::listener::shutdown::stopped;
+use crate::protocol::http3::{Code, UniStreams};
+use crate::protocol::quic::RecvStream;
+
+/// Keeps a connection with a slow request alive. Clients and NATs forget a silent one after about 30 s.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// The most unacknowledged bytes of a connection, with and without plenty of memory.
+const SEND_WINDOW_MAX: u64 = 8 << 20;
+const SCARCE_SEND_WINDOW_MAX: u64 = 192 << 10;
+/// A client may abandon this many requests, and more for each one that is served.
+const ABANDONED_MAX: u32 = 1_000;
+const ABANDONED_PER_SERVED: u32 = 4;
+/// The estimate of unread data also grows with the overhead of packets. A new connection ends that charge.
+const UNEXPLAINED_BYTES_MAX: u64 = 1 << 20;
+
+/// Serves until the connection closes or is evicted. It shuts down gracefully when the proxy is `terminating`.
+pub(super) async fn serve(
+    mut transport: Box<Transport>,
+    mut inbox: Inbox,
+    socket: &Arc<Socket>,
+    terminating: &watch::Receiver<bool>,
+    context: &ConnectionContext<'_>,
+) {
+    let Some(control) = ControlStream::open(&transport.shared, context.limits.head_bytes) else {
+        transport.shared.close(Code::ClosedCriticalStream, "the client allows no control stream");
+        return transport.poll_send(&mut Context::from_waker(Waker::noop()), socket);
+    };
+    let timer = pin!(sleep(context.limits.keep_alive_timeout()));
+    let mut server = Server::new(context, control, timer);
+
+    let mut shutdown = pin!(async {
+        tokio::select! {
+            biased;
+            () = stopped(&context.handler.draining) => {}
+            () = context.peer.shutdown_requested.notified() => {}
+        }
+    });
+    let mut terminating = pin!(stopped(terminating));
+
+    let decoder = Mutex::new(UniStreams::default());
+    let mut unidirectional = FuturesUnordered::new();
+    // A placeholder that is never woken keeps the set from waking this task again after it has polled its only stream.
+    let mut requests = FuturesUnordered::new();
+    requests.push(Either::Left(pending()));
+
+    poll_fn(|cx| {
+        transport.poll_receive(cx, &mut inbox);
+        server.update_memory(&transport);
+
+        while let Some(stream) = transport.shared.accept(Dir::Uni) {
+            unidirectional.push(control::read(stream, &decoder));
+        }
+        while let Poll::Ready(Some(())) = unidirectional.poll_next_unpin(cx) {}
+
+        while let Some(stream) = server.accept(&transport) {
+            requests.push(Either::Right(box_in_place(|| request::serve(stream, context))));
+        }
+        while let Poll::Ready(Some(outcome)) = requests.poll_next_unpin(cx) {
+            server.count(outcome, &transport);
+        }
+
+        // The placeholder is not a request.
+        server.update_activity(requests.len() - 1, &transport);
+        if !server.control.is_shutting_down() {
+            // Until the Service stops sending new connections here, a GOAWAY before any request would only fail clients.
+            let is_terminating = server.next_stream_id > 0 && terminating.as_mut().poll(cx).is_ready();
+            if is_terminating || shutdown.as_mut().poll(cx).is_ready() {
+                server.begin_shutdown();
+            }
+        }
+        server.poll_close(cx, &transport);
+
+        transport.poll_send(cx, socket);
+        // A packet that arrives after this gets a stateless reset, so the closing state needs no memory.
+        if transport.is_closed() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+/// The state of a connection, apart from its transport and its streams.
+struct Server<'a> {
+    context: &'a ConnectionContext<'a>,
+    control: ControlStream,
+    activity: Activity,
+    /// The ID after that of the last accepted request.
+    next_stream_id: u64,
+    abandoned: u32,
+    /// For what the transport has buffered.
+    memory: Reservation,
+    /// Sends the next PING while there are requests. Otherwise it limits the wait for a request or an acknowledgment.
+    timer: Pin<&'a mut Sleep>,
+}
+
+impl<'a> Server<'a> {
+    fn new(context: &'a ConnectionContext<'a>, control: ControlStream, timer: Pin<&'a mut Sleep>) -> Server<'a> {
+        let memory = context.charge.reserve(0);
+        Server { context, control, activity: Activity::Idle, next_stream_id: 0, abandoned: 0, memory, timer }
+    }
+
+    /// Returns the next request stream, and rejects those that the last GOAWAY has excluded.
+    fn accept(&mut self, transport: &Transport) -> Option<RecvStream> {
+        let mut stream = transport.shared.accept(Dir::Bi)?;
+        while self.control.rejects_requests() || transport.is_closed() {
+            stream.stop_code = Code::RequestRejected;
+            stream.sending_side().reset(Code::RequestRejected);
+            stream = transport.shared.accept(Dir::Bi)?;
+        }
+
+        self.next_stream_id = u64::from(stream.id()) + 4;
+        if self.activity != Activity::Serving {
+            self.context.charge.set_multiplexing();
+            self.activity = Activity::Serving;
+            self.restart_timer();
+        }
+        Some(stream)
+    }
+
+    /// Closes the connection of a client that starts requests only to cancel them (CVE-2023-44487).
+    fn count(&mut self, outcome: Outcome, transport: &Transport) {
+        match outcome {
+            Outcome::Served => self.abandoned = self.abandoned.saturating_sub(ABANDONED_PER_SERVED),
+            Outcome::Abandoned => self.abandoned += 1,
+        }
+        if self.abandoned > ABANDONED_MAX && !transport.is_closed() {
+            self.context.handler.proxy.budget.count(Overload::Http2Flood);
+            transport.shared.close(Code::ExcessiveLoad, "too many requests were cancelled or malformed");
+        }
+    }
+
+    /// Charges for unread data, and lets the streams queue what the network will take within two round trips.
+    fn update_memory(&mut self, transport: &Transport) {
+        self.memory.resize(transport.buffered_bytes());
+
+        let is_plentiful = self.context.handler.proxy.budget.is_plentiful();
+        let max = if is_plentiful { SEND_WINDOW_MAX } else { SCARCE_SEND_WINDOW_MAX };
+        let mut state = transport.shared.lock();
+        let wanted = state.connection.congestion_state().window().saturating_mul(2);
+        state.connection.set_send_window(wanted.clamp(SEND_WINDOW_MIN, max));
+        state.dispatch_events();
+    }
+
+    /// Moves towards [`Activity::Idle`] as requests end, and tells the budget, which evicts connections by their state.
+    fn update_activity(&mut self, open_requests: usize, transport: &Transport) {
+        let ConnectionContext { peer, charge, keeps_alive, .. } = self.context;
+        let keeps_alive = keeps_alive.load(Ordering::Relaxed);
+
+        let mut state = transport.shared.lock();
+        // The control stream is always open.
+        let is_acknowledged = state.connection.streams().send_streams() <= 1;
+        let has_unexplained_data = state.incomplete_requests == 0 && state.unread_bytes > UNEXPLAINED_BYTES_MAX;
+        drop(state);
+        if has_unexplained_data {
+            peer.request_shutdown();
+        }
+
+        if self.activity == Activity::Serving && open_requests == 0 {
+            self.activity = Activity::Flushing;
+            self.restart_timer();
+            if !keeps_alive {
+                peer.request_shutdown();
+            }
+        }
+
+        if self.activity == Activity::Flushing && is_acknowledged {
+            self.activity = Activity::Idle;
+            // A client may ignore the GOAWAY.
+            if self.control.is_shutting_down() || !keeps_alive {
+                charge.set_closing();
+            } else {
+                charge.set_keep_alive();
+            }
+        }
+    }
+
+    fn begin_shutdown(&mut self) {
+        self.control.begin_shutdown();
+        self.restart_timer();
+    }
+
+    fn restart_timer(&mut self) {
+        let limits = &self.context.limits;
+        let wait = match self.activity {
+            Activity::Serving => PING_INTERVAL,
+            Activity::Flushing | Activity::Idle if self.control.is_shutting_down() => limits.send_timeout(),
+            Activity::Flushing | Activity::Idle => limits.keep_alive_timeout(),
+        };
+        self.timer.as_mut().reset(Instant::now() + wait);
+    }
+
+    /// Acts on the timer, and closes the connection when it is evicted or its shutdown is complete.
+    fn poll_close(&mut self, cx: &mut Context<'_>, transport: &Transport) {
+        if self.context.charge.poll_evicted(cx).is_ready() {
+            let code = if self.activity == Activity::Idle { Code::NoError } else { Code::ExcessiveLoad };
+            return transport.shared.close(code, "the proxy is overloaded");
+        }
+
+        if clock::has_expired(self.timer.as_mut(), cx) {
+            if self.activity == Activity::Serving {
+                transport.shared.lock().connection.ping();
+                self.restart_timer();
+            } else if self.control.is_shutting_down() {
+                return transport.shared.close(Code::NoError, "the client did not acknowledge the responses");
+            } else {
+                self.begin_shutdown();
+            }
+            // The next poll waits for the new deadline.
+            cx.waker().wake_by_ref();
+        }
+
+        let may_close = self.control.poll_shutdown(cx, self.next_stream_id).is_ready();
+        if may_close && self.activity == Activity::Idle {
+            transport.shared.close(Code::NoError, "");
+        }
+    }
+}

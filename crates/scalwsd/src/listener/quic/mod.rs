@@ -1,0 +1,247 @@
+//! Serves HTTP/3 on a UDP port (ADR 0033). This module passes each datagram to the task of its connection.
+//!
+//! That task ([`accepted`]) performs the [`handshake`], and then runs the [`connection`] with its [`control`] streams and
+//! each [`request`]. Below them are the [`transport`], its [`settings`], the [`reset_key`] and the [`socket`].
+
+mod accepted;
+mod connection;
+mod control;
+mod handshake;
+mod request;
+mod reset_key;
+mod settings;
+mod socket;
+mod transport;
+
+use std::collections::HashMap;
+use std::io;
+use std::net::IpAddr;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use config::ListenerName;
+use quinn_proto::{DatagramEvent, Endpoint, Incoming};
+use quinn_udp::RecvMeta;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::{MissedTickBehavior, interval, sleep};
+
+use super::shutdown::stopped;
+use crate::budget::Reservation;
+use crate::handler::Proxy;
+use accepted::Accepted;
+use handshake::ListenerContext;
+use settings::{ConnectionKey, Settings};
+use socket::{Batch, Socket};
+use transport::Datagram;
+
+/// Beyond this many handshakes from addresses that may be spoofed, a client must first answer a Retry packet.
+const UNVALIDATED_HANDSHAKES_MAX: usize = 64;
+/// The datagrams that may wait for one connection. Further ones are dropped.
+const INBOX_DATAGRAMS: usize = 2_048;
+/// What a waiting datagram takes beside its data.
+const DATAGRAM_OVERHEAD_BYTES: usize = 128;
+/// Other tasks get a turn after this many datagrams.
+const DATAGRAMS_PER_TURN: usize = 128;
+/// A datagram without a connection needs cryptography, and counts as this many.
+const STATELESS_COST: usize = 8;
+/// How often the listener looks whether the drain delay has begun.
+const TERMINATING_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The UDP port of a TLS listener.
+pub(super) struct QuicListener {
+    context: Arc<ListenerContext>,
+    /// Sends Retry packets, version negotiations and stateless resets.
+    stateless: Endpoint,
+    connections: HashMap<ConnectionKey, Recipient>,
+    /// Has at most one entry for each connection.
+    ended: mpsc::UnboundedReceiver<ConnectionKey>,
+    on_end: mpsc::UnboundedSender<ConnectionKey>,
+    unvalidated: Arc<Semaphore>,
+    stop: watch::Receiver<bool>,
+    terminating: watch::Sender<bool>,
+}
+
+/// Where the datagrams of a connection go.
+struct Recipient {
+    client: IpAddr,
+    inbox: mpsc::Sender<Box<(Datagram, Reservation)>>,
+    /// Empty. Each waiting datagram gets a copy.
+    memory: Reservation,
+}
+
+/// Removes a connection from the listener when its task ends, even by a panic.
+struct Registration(ConnectionKey, mpsc::UnboundedSender<ConnectionKey>);
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        let _listener_has_ended = self.1.send(self.0);
+    }
+}
+
+impl QuicListener {
+    /// Prepares to serve the hosts of the TCP listener `name` on `socket`.
+    pub(super) fn new(
+        proxy: Arc<Proxy>,
+        name: ListenerName,
+        socket: OwnedFd,
+        stop: watch::Receiver<bool>,
+    ) -> io::Result<QuicListener> {
+        let socket = Arc::new(Socket::new(socket)?);
+        let reset_key = reset_key::load(proxy.reset_key_file.get().map(PathBuf::as_path), name.port);
+        let settings = Settings::new(reset_key, socket.can_probe_mtu())?;
+        let (on_end, ended) = mpsc::unbounded_channel();
+        Ok(QuicListener {
+            stateless: settings.stateless_endpoint(),
+            context: Arc::new(ListenerContext { proxy, name, socket, settings }),
+            connections: HashMap::new(),
+            ended,
+            on_end,
+            unvalidated: Arc::new(Semaphore::new(UNVALIDATED_HANDSHAKES_MAX)),
+            stop,
+            terminating: watch::Sender::new(false),
+        })
+    }
+
+    /// Serves until the listener stops, and then until its connections have ended or the drain timeout expires.
+    pub(super) async fn run(mut self) {
+        let context = Arc::clone(&self.context);
+        let stop = self.stop.clone();
+        let mut stopping = pin!(stopped(&stop));
+        let mut drain_timeout = pin!(async {
+            stopped(&stop).await;
+            sleep(context.proxy.drain_timeout).await;
+        });
+        let mut checks = interval(TERMINATING_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
+        let mut is_stopped = false;
+        let mut batch = Batch::new();
+        let mut work = 0;
+        while !is_stopped || !self.connections.is_empty() {
+            tokio::select! {
+                biased;
+                () = &mut stopping, if !is_stopped => is_stopped = true,
+                () = &mut drain_timeout, if is_stopped => return,
+                Some(key) = self.ended.recv() => drop(self.connections.remove(&key)),
+                _ = checks.tick(), if !self.connections.is_empty() => self.check_terminating(),
+                received = context.socket.receive(&mut batch) => {
+                    if let Err(error) = received {
+                        tracing::warn!(listener = %context.name, %error, repeats = true, "failed to receive QUIC packets");
+                        sleep(Duration::from_millis(1)).await;
+                    }
+                    self.dispatch(&batch, &mut work).await;
+                }
+            }
+        }
+    }
+
+    fn check_terminating(&self) {
+        if !*self.terminating.borrow() && self.context.proxy.is_terminating() {
+            self.terminating.send_replace(true);
+        }
+    }
+
+    /// Passes on the datagrams of a batch. `work` counts those since other tasks last had a turn.
+    async fn dispatch(&mut self, batch: &Batch, work: &mut usize) {
+        for (meta, data) in batch.datagrams() {
+            let Some(key) = ConnectionKey::of(data) else { continue };
+            if let Some(recipient) = self.connections.get(&key) {
+                recipient.pass(meta, data);
+                *work += 1;
+            } else {
+                self.handle_unknown(key, Datagram::new(meta, data));
+                *work += STATELESS_COST;
+            }
+
+            if *work >= DATAGRAMS_PER_TURN {
+                *work = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    /// Answers a datagram that belongs to no connection, or starts one.
+    fn handle_unknown(&mut self, key: ConnectionKey, datagram: Datagram) {
+        let mut buffer = Vec::new();
+        let response = match datagram.clone().deliver(&mut self.stateless, Instant::now(), &mut buffer) {
+            Some(DatagramEvent::NewConnection(incoming)) => self.admit(incoming, key, datagram, &mut buffer),
+            Some(DatagramEvent::Response(response)) => Some(response),
+            Some(DatagramEvent::ConnectionEvent(..)) | None => None,
+        };
+        if let Some(response) = response {
+            self.context.socket.try_send(&response, &buffer);
+        }
+    }
+
+    /// Starts a connection, or returns the Retry packet with which its client must first prove its address.
+    fn admit(
+        &mut self,
+        incoming: Incoming,
+        key: ConnectionKey,
+        first: Datagram,
+        buffer: &mut Vec<u8>,
+    ) -> Option<quinn_proto::Transmit> {
+        // A refusal would fail the client. Without one, it repeats the packet until the Service sends it to another pod.
+        if *self.stop.borrow() {
+            self.stateless.ignore(incoming);
+            return None;
+        }
+
+        let mut unvalidated = None;
+        if !incoming.remote_address_validated() {
+            let Ok(permit) = Arc::clone(&self.unvalidated).try_acquire_owned() else {
+                return self.stateless.retry(incoming, buffer).ok();
+            };
+            unvalidated = Some(permit);
+        }
+
+        // The connection's own endpoint reads the datagram again.
+        self.stateless.ignore(incoming);
+        self.start_connection(key, first, unvalidated);
+        None
+    }
+
+    /// Charges a new connection to the budget and spawns its task.
+    fn start_connection(&mut self, key: ConnectionKey, first: Datagram, unvalidated: Option<OwnedSemaphorePermit>) {
+        let proxy = &self.context.proxy;
+        // A reload may have removed the listener before this task stops.
+        let Some(accepted_by) = proxy.snapshot.load().listeners.get(&self.context.name).cloned() else { return };
+
+        let client = first.remote.ip();
+        let charge = proxy.budget.accept_quic();
+        if unvalidated.is_none() {
+            charge.set_client(client);
+        }
+        let (sender, inbox) = mpsc::channel(INBOX_DATAGRAMS);
+        self.connections.insert(key, Recipient { client, inbox: sender, memory: charge.reserve(0) });
+        let registration = Registration(key, self.on_end.clone());
+
+        let spawner = charge.spawner();
+        let listener = Arc::clone(&self.context);
+        let stop = self.stop.clone();
+        let terminating = self.terminating.subscribe();
+        let accepted =
+            Box::new(Accepted { listener, accepted_by, key, first, inbox, charge, unvalidated, stop, terminating });
+        spawner.spawn(async move {
+            let _registration = registration;
+            accepted::serve(accepted).await;
+        });
+    }
+}
+
+impl Recipient {
+    fn pass(&self, meta: &RecvMeta, data: &[u8]) {
+        // Allow lists and limits have admitted this address only.
+        if meta.addr.ip() != self.client {
+            return;
+        }
+        let Ok(slot) = self.inbox.try_reserve() else { return };
+
+        let mut memory = self.memory.empty_copy();
+        memory.resize((data.len() + DATAGRAM_OVERHEAD_BYTES) as u64);
+        slot.send(Box::new((Datagram::new(meta, data), memory)));
+    }
+}
