@@ -15,6 +15,8 @@ use crate::protocol::quic::RecvStream;
 
 /// The data of small frames and packets is merged up to about this size.
 const MERGED_BYTES: usize = 64 << 10;
+/// Other tasks get a turn after this many packets or frames, because a client can send empty frames without end.
+const EVENTS_PER_POLL: usize = 512;
 
 /// The receiving side of a request stream.
 #[derive(Debug)]
@@ -92,7 +94,13 @@ impl Http3Request {
 
     /// Decodes what has arrived, until there is enough data to return.
     fn read_available(&mut self, cx: &Context<'_>) -> Result<(), Error> {
+        let mut events = 0;
         while self.error.is_none() && self.stream.is_some() {
+            events += 1;
+            if events > EVENTS_PER_POLL {
+                cx.waker().wake_by_ref();
+                break;
+            }
             if self.data.len() >= MERGED_BYTES && self.decoder.remaining() != Some(0) {
                 break;
             }
