@@ -10,7 +10,8 @@ use crate::command::{self, program_at_root};
 use crate::repository;
 
 /// Built from source, because the linter must be compiled with the release of Go that it checks.
-const LINTER: &str = "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0";
+const LINTER: &str = "github.com/golangci/golangci-lint/v2/cmd/golangci-lint";
+const VERSION: &str = "v2.16.0";
 
 /// The limits are lifted, because the issues of exempt files would count against them.
 const ARGUMENTS: [&str; 8] = [
@@ -65,9 +66,23 @@ pub(super) fn lint(files: &[PathBuf]) -> Result<()> {
     Ok(())
 }
 
+/// Builds the linter once into the user's cache, which the workflows keep, unlike the build cache of Go.
+fn linter() -> Result<PathBuf> {
+    let go_version = command::output(program_at_root("go", ["env", "GOVERSION"]))?;
+    let dir = repository::cache().join(format!("tools/golangci-lint-{VERSION}-{}", go_version.trim()));
+    let binary = dir.join("golangci-lint");
+
+    if !binary.is_file() {
+        let mut install = program_at_root("go", ["install", &format!("{LINTER}@{VERSION}")]);
+        install.env("GOBIN", dir);
+        command::succeed(install)?;
+    }
+    Ok(binary)
+}
+
 fn issues(package: &Path) -> Result<Vec<Issue>> {
-    let mut lint = program_at_root("go", ["run", LINTER]);
-    lint.args(ARGUMENTS).arg(".").current_dir(repository::root().join(package));
+    let mut lint = program_at_root(linter()?, ARGUMENTS);
+    lint.arg(".").current_dir(repository::root().join(package));
 
     let json = command::output(lint)?;
     let output: Output = serde_json::from_str(&json).context("failed to parse the output of golangci-lint")?;
