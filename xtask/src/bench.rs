@@ -9,7 +9,7 @@ use crate::{binaries, repository};
 /// The available benchmarks.
 #[derive(Clone, Copy, ValueEnum)]
 enum Benchmark {
-    /// CPU time, latency and connection memory of the proxy, compared with nginx and HAProxy
+    /// CPU time, latency and connection memory of the proxy, compared with nginx, HAProxy, Caddy and Traefik
     Proxy,
     /// Latency of one namespace and peak memory while another overloads the proxy, compared with nginx
     Overload,

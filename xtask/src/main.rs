@@ -81,7 +81,7 @@ enum Verb {
     Fuzz(fuzz::Options),
     /// Run a benchmark on binaries that are built as they are shipped
     Bench(bench::Options),
-    /// Install a controller for `bench peers`, and print its path
+    /// Install a peer or the HTTP/3 load generator for a benchmark, and print its path
     #[command(hide = true)]
     Peer { peer: peer::Peer },
     /// Run the long checks: all seeds, full model check, soak, upgrade, release, planted bugs, counts and fuzzing

@@ -1,4 +1,4 @@
-//! Installs the controllers that `bench peers` compares ScalWS with.
+//! Installs the products that the benchmarks compare ScalWS with, and their HTTP/3 client.
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +18,9 @@ const MODULE: &str = "github.com/envoyproxy/gateway";
 
 #[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum Peer {
+    Caddy,
     EnvoyGateway,
+    Http3Load,
     Traefik,
 }
 
@@ -26,11 +28,22 @@ pub(crate) enum Peer {
 #[expect(clippy::print_stdout, reason = "the benchmark reads the path")]
 pub(crate) fn run(peer: Peer) -> Result<()> {
     let path = match peer {
+        Peer::Caddy => tools::CADDY.find()?,
         Peer::EnvoyGateway => envoy_gateway()?,
+        Peer::Http3Load => http3_load()?,
         Peer::Traefik => tools::TRAEFIK.find()?,
     };
     println!("{}", path.display());
     Ok(())
+}
+
+/// Builds the load generator with inlining, unlike the programs of the cluster.
+fn http3_load() -> Result<PathBuf> {
+    let binary = repository::target().join("http3-load");
+    let mut build = go()?;
+    build.current_dir(repository::root().join("e2e/http3-load")).args(["build", "-buildvcs=false", "-o"]).arg(&binary);
+    command::succeed(build)?;
+    Ok(binary)
 }
 
 /// Returns a directory with `envoy-gateway`, `crds` and `envoy/_bin/envoy`.

@@ -17,6 +17,7 @@ pub(crate) struct Tool {
 
 pub(crate) const ACTIONLINT: Tool = Tool { program: "actionlint", package: "actionlint=1.7.12" };
 pub(crate) const BIOME: Tool = Tool { program: "biome", package: "biome=2.4.10" };
+pub(crate) const CADDY: Tool = Tool { program: "caddy", package: "caddy=2.11.2" };
 pub(crate) const CARGO_DENY: Tool = Tool { program: "cargo-deny", package: "cargo-deny=0.19.0" };
 pub(crate) const COSIGN: Tool = Tool { program: "cosign", package: "cosign=3.0.4" };
 pub(crate) const CRANE: Tool = Tool { program: "crane", package: "crane=0.21.6" };

@@ -5,6 +5,7 @@ mod baseline;
 mod cluster;
 mod counts;
 mod footprint;
+mod install;
 mod outage;
 mod peers;
 mod plot;
@@ -38,7 +39,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum What {
-    /// Compare the cost of requests and idle connections with nginx and HAProxy
+    /// Compare the cost of requests and idle connections with nginx and HAProxy, and over HTTP/3 with Caddy and Traefik
     Proxy(proxy::Options),
     /// Measure one namespace's latency while another overloads the proxy, compared with nginx
     Overload(proxy::overload::Options),

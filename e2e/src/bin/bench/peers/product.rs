@@ -2,9 +2,9 @@
 
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::ValueEnum;
 use e2e::process::program;
 use e2e::replicas::HTTP;
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::Cluster;
 use super::running::Running;
 use super::{envoy_gateway, traefik};
+use crate::install;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ValueEnum)]
 pub(super) enum Product {
@@ -51,14 +52,11 @@ impl Product {
 
     /// Returns the path that [`Product::start`] needs. Call it outside the cluster, which has no route to a registry.
     pub(super) fn install(self) -> Result<PathBuf> {
-        let peer = match self {
-            Product::Scalws => return program("scalws-controller"),
-            Product::EnvoyGateway => "envoy-gateway",
-            Product::Traefik => "traefik",
-        };
-        let output = Command::new(e2e::cluster::xtask()?).args(["peer", peer]).stderr(Stdio::inherit()).output()?;
-        ensure!(output.status.success(), "failed to install {peer}");
-        Ok(String::from_utf8(output.stdout)?.lines().last().unwrap_or_default().into())
+        match self {
+            Product::Scalws => program("scalws-controller"),
+            Product::EnvoyGateway => install::peer("envoy-gateway"),
+            Product::Traefik => install::peer("traefik"),
+        }
     }
 
     pub(super) fn start(self, cluster: &Cluster, path: &Path) -> Result<Running> {

@@ -63,7 +63,8 @@ pub(crate) struct Wrk {
     pub(crate) chunk: usize,
 }
 
-fn output(command: &mut Command) -> Result<String> {
+/// Returns the standard output, followed by the standard error.
+pub(super) fn output(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("failed to run {command:?}"))?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     ensure!(output.status.success(), "{command:?}: {}\n{text}", output.status);

@@ -3,6 +3,7 @@
 pub(crate) mod capacity;
 mod client;
 pub(crate) mod generators;
+mod http3;
 mod memory_limit;
 pub(crate) mod overload;
 pub(crate) mod servers;
@@ -12,7 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use client::Protocol;
 use e2e::http_client::{self, Connection};
@@ -63,6 +64,12 @@ enum Row {
     Idle,
     /// The same with TLS
     IdleTls,
+    /// HTTP/3 on 8 connections of 8 streams, saturated
+    Http3,
+    /// Responses of 16 MiB on 4 HTTP/3 connections, saturated
+    Http3Download,
+    /// Memory of an idle HTTP/3 connection after one request
+    IdleHttp3,
 }
 
 #[derive(Args)]
@@ -76,7 +83,11 @@ is skipped, so there are no bursts, and `requests/s` shows how many were sent. T
 The benchmark fails unless all proxies forward the same header names, reuse their backend connections and complete every
 request. TLS is version 1.3 with AES-128-GCM, X25519 and an ECDSA P-256 certificate, without resumption.
 
-Requires the Debian packages nginx-light, libnginx-mod-http-echo, haproxy, wrk and nghttp2-client.")]
+The HTTP/3 rows compare a standalone scalwsd with Caddy and Traefik instead. Their load comes from e2e/http3-load, and each
+proxy sets its default headers.
+
+Requires the Debian packages nginx-light, libnginx-mod-http-echo, haproxy, wrk and nghttp2-client. The HTTP/3 rows require
+only the first two, Go and micromamba.")]
 pub(crate) struct Options {
     /// Rows to measure [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -129,6 +140,10 @@ impl Row {
     fn is_idle(self) -> bool {
         matches!(self, Row::Idle | Row::IdleTls)
     }
+
+    fn is_http3(self) -> bool {
+        matches!(self, Row::Http3 | Row::Http3Download | Row::IdleHttp3)
+    }
 }
 
 /// `baseline` is another `scalwsd`, or its directory.
@@ -150,8 +165,9 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let bench = Bench { options, proxies, backend: Backend::start()?, runtime };
 
+    let (http3_rows, tcp_rows): (Vec<Row>, Vec<Row>) = options.rows.iter().partition(|row| row.is_http3());
     let mut results = Vec::new();
-    for row in &options.rows {
+    for row in &tcp_rows {
         results.push((*row, summarize(&bench.measure(*row).with_context(|| format!("row {}", row.name()))?)));
     }
     let names: Vec<&str> = bench.proxies.iter().map(|(name, _)| *name).collect();
@@ -174,7 +190,7 @@ pub(crate) fn run(options: &mut Options, baseline: Option<&Path>) -> Result<()> 
             Bars { title, names: &names, groups: groups.collect() }.write(dir, "proxy-cpu")?;
         }
     }
-    Ok(())
+    http3::run(&bench, &http3_rows)
 }
 
 /// Formats a figure with about three digits.
@@ -252,7 +268,7 @@ impl Bench<'_> {
         let paced = |protocol| {
             let mut connections = client::connect(server, protocol, 64)?;
             client::pace(&mut connections, interval, duration / 20)?;
-            self.observe(server, || Ok(Run::of(&client::pace(&mut connections, interval, duration)?, duration)))
+            self.observe(server.pid, || Ok(Run::of(&client::pace(&mut connections, interval, duration)?, duration)))
         };
         let wrk = |connections, path, upload| {
             let wrk = Wrk { connections, path, upload, chunk: if row == Row::SmallChunks { 100 } else { 0 } };
@@ -260,10 +276,10 @@ impl Bench<'_> {
                 // The first request of a host pays for page faults and for its series of metrics.
                 wrk.run(server.http, hosts, 1 + hosts as u64 / 10_000, dir.path())?;
             }
-            self.observe(server, || wrk.run(server.http, hosts, seconds, dir.path()))
+            self.observe(server.pid, || wrk.run(server.http, hosts, seconds, dir.path()))
         };
         let h2load = |tls, arguments: &[&str], per_second: u64| {
-            self.observe(server, || generators::h2load(server, tls, arguments, per_second * seconds, dir.path()))
+            self.observe(server.pid, || generators::h2load(server, tls, arguments, per_second * seconds, dir.path()))
         };
         let browser = generators::browser_headers();
         let browser: Vec<&str> = browser.iter().map(String::as_str).collect();
@@ -280,15 +296,16 @@ impl Bench<'_> {
             Row::BrowserHttp2 => h2load(true, &[&["-c16", "-m4"], &browser[..]].concat(), 20_000),
             Row::Handshake => h2load(true, &["-c8", "--h1", "--header=Connection: close"], 1_000),
             Row::Http1 | Row::AccessLog | Row::Idle | Row::IdleTls => paced(Protocol::Plain),
+            Row::Http3 | Row::Http3Download | Row::IdleHttp3 => bail!("this row does not use TCP"),
         }
     }
 
     /// Runs `load` and returns the first six [`REQUEST_COLUMNS`].
-    fn observe(&self, server: &Server, load: impl FnOnce() -> Result<Run>) -> Result<Figures> {
+    fn observe(&self, pid: u32, load: impl FnOnce() -> Result<Run>) -> Result<Figures> {
         let accepted = self.backend_connections()?;
-        let (cpu, ticks) = (Cpu::of(server.pid), Ticks::of_process(server.pid)?);
+        let (cpu, ticks) = (Cpu::of(pid), Ticks::of_process(pid)?);
         let Run { requests, elapsed, p99 } = load()?;
-        let (cpu, user) = (Cpu::of(server.pid).since(&cpu), Ticks::of_process(server.pid)?.share_since(ticks));
+        let (cpu, user) = (Cpu::of(pid).since(&cpu), Ticks::of_process(pid)?.share_since(ticks));
         let opened = self.backend_connections()? - accepted;
         ensure!(opened <= 128 + requests / 100, "{opened} backend connections for {requests} requests");
         let (each, elapsed) = (cpu.as_secs_f64() * 1e6 / requests as f64, elapsed.as_secs_f64());

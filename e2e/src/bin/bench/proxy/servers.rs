@@ -23,6 +23,8 @@ pub(super) const GRPC_HOST: &str = "grpc.test";
 /// The response to `/`.
 pub(super) const BODY: &str = "The backend returns this short text, which every proxy forwards.";
 pub(super) const MIB: usize = 1 << 20;
+/// The size of the response to `/download-large`.
+pub(super) const LARGE_DOWNLOAD: usize = 16 * MIB;
 /// The CPU of the proxies. Everything else runs on [`LOAD_CPU`].
 pub(crate) const PROXY_CPU: &str = "0";
 pub(crate) const LOAD_CPU: &str = "1";
@@ -50,7 +52,7 @@ pub(super) fn installed(program: &str, package: &str) -> Result<PathBuf> {
         .with_context(|| format!("{program} is missing; install the package {package}"))
 }
 
-fn free_ports() -> Result<[u16; 2]> {
+pub(super) fn free_ports() -> Result<[u16; 2]> {
     let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
     let (first, second) = (bind()?, bind()?);
     Ok([first.local_addr()?.port(), second.local_addr()?.port()])
@@ -74,7 +76,7 @@ pub(super) fn compete_with_proxies(count: usize) -> Result<Vec<ChildGuard>> {
 }
 
 /// Starts a server and waits until it listens on `port`.
-fn spawn(command: &mut Command, dir: &Path, port: u16) -> Result<ChildGuard> {
+pub(super) fn spawn(command: &mut Command, dir: &Path, port: u16) -> Result<ChildGuard> {
     let log = dir.join("error.log");
     let mut child = ChildGuard::spawn(command.stdin(Stdio::null()).stderr(fs::File::create(&log)?))?;
     until(LIMIT, "the server listens", || {
@@ -110,6 +112,14 @@ pub(crate) fn nginx(
     spawn(nginx.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir), dir, port)
 }
 
+/// Returns the response to `/download-large`. Its period is prime, so that a misplaced packet changes it.
+pub(super) fn large_download() -> Vec<u8> {
+    let period: Vec<u8> = (0..251).collect();
+    let mut body = period.repeat(LARGE_DOWNLOAD.div_ceil(period.len()));
+    body.truncate(LARGE_DOWNLOAD);
+    body
+}
+
 /// Where the backend listens.
 #[derive(Clone, Copy)]
 pub(super) struct BackendPorts {
@@ -129,6 +139,7 @@ impl Backend {
         installed(ECHO_MODULE, "libnginx-mod-http-echo")?;
         let (dir, [http, grpc]) = (tempfile::tempdir()?, free_ports()?);
         fs::write(dir.path().join("download"), vec![b'x'; MIB])?;
+        fs::write(dir.path().join("download-large"), large_download())?;
         let config = format!(
             "access_log off; sendfile on; client_body_buffer_size 2m;
             server {{
