@@ -942,6 +942,11 @@ spec:
                       http2:
                         description: Offer HTTP/2 (`use-http2`).
                         type: boolean
+                      http3:
+                        description: >-
+                          Serve HTTP/3 on the UDP port with the number of each HTTPS port. It needs TLS
+                          1.3, and cannot be combined with the PROXY protocol.
+                        type: boolean
                       offloadedPorts:
                         description: >-
                           The public ports on which a layer 4 load balancer terminates TLS. They accept
@@ -2150,6 +2155,11 @@ spec:
                         type: string
                       http2:
                         description: Offer HTTP/2 (`use-http2`).
+                        type: boolean
+                      http3:
+                        description: >-
+                          Serve HTTP/3 on the UDP port with the number of each HTTPS port. It needs TLS
+                          1.3, and cannot be combined with the PROXY protocol.
                         type: boolean
                       offloadedPorts:
                         description: >-

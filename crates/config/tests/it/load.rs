@@ -230,6 +230,13 @@ fn an_invalid_body_reports_the_field() {
         (Kind::Listener, r#"{"protocol":"raw","options":{"streamIdleMs":0}}"#, "streamIdleMs"),
         (Kind::Listener, r#"{"protocol":"http","options":{"backendIdleMs":0}}"#, "backendIdleMs"),
         (Kind::Listener, r#"{"protocol":"http","unknownName":"refuse"}"#, "only a tls listener"),
+        (Kind::Listener, r#"{"protocol":"http","options":{"http3":true}}"#, "options.http3: only a tls listener"),
+        (Kind::Listener, r#"{"protocol":"tls","options":{"http3":true,"tlsVersions":"tls12"}}"#, "QUIC needs TLS 1.3"),
+        (
+            Kind::Listener,
+            r#"{"protocol":"tls","options":{"http3":true,"proxyProtocol":["10.0.0.0/8"]}}"#,
+            "QUIC has no PROXY protocol header",
+        ),
         (Kind::Host, r#"{"owner":"a\nb"}"#, "owner"),
         (
             Kind::Host,

@@ -43,7 +43,7 @@ pub(super) fn listeners(
     };
     let for_ingresses =
         ListenerBody { unknown_name: unknown_name(&rules.settings), default_certificate, ..secure.clone() };
-    let listener = |port @ Port { public, container, protocol }| {
+    let listener = |port @ Port { public, container, protocol, http3 }| {
         let mut body = match protocol {
             FleetProtocol::Http => plain.clone(),
             FleetProtocol::Https if Some(port) == ports.ingress_https() => for_ingresses.clone(),
@@ -54,6 +54,7 @@ pub(super) fn listeners(
             FleetProtocol::Udp => udp.clone(),
         };
         body.options.blocked = blocked.to_vec();
+        body.options.http3 = http3;
         body.options.tls_offloaded = ports.is_offloaded(port);
         body.options.public_port = (public != container).then_some(public);
         let id = ResourceId { kind: Kind::Listener, name: port.listener().to_name() };

@@ -169,7 +169,7 @@ fn gateway_fleet(ports: FleetPorts, rules: &Rules) -> GatewayFleet {
         "the fleet's globalAuth.url uses $host, which cannot be enforced on routes; contact the fleet owner".to_owned()
     });
     GatewayFleet {
-        ports: ports.with_offloaded(&rules.settings.tls.offloaded_ports),
+        ports: ports.with_offloaded(&rules.settings.tls.offloaded_ports).with_http3(rules.settings.tls.http3),
         acme: rules.settings.tls.acme,
         tenancy: rules.settings.tenancy.clone(),
         policies: rules.policies.clone(),

@@ -70,7 +70,7 @@ pub(crate) fn output(
     // A fleet without resources is not published, so its proxies would keep an older configuration.
     let PortUse { declared, mut requested, catch_all } = port_use;
     if declared.offered.is_empty() && requested.is_empty() {
-        requested.push(Port { public: ports.http_port, container: ports.http_port, protocol: FleetProtocol::Http });
+        requested.push(Port::new(ports.http_port, ports.http_port, FleetProtocol::Http));
     }
     let listeners = listeners(declared, &requested, rules, blocked, certificate);
 

@@ -36,9 +36,20 @@ pub(crate) struct Port {
     /// The port that the proxies listen on.
     pub(crate) container: u16,
     pub(crate) protocol: FleetProtocol,
+    /// Whether the UDP port with the same numbers serves HTTP/3.
+    pub(crate) http3: bool,
 }
 
 impl Port {
+    /// Returns a port without HTTP/3.
+    pub(crate) fn new(public: u16, container: u16, protocol: FleetProtocol) -> Port {
+        Port { public, container, protocol, http3: false }
+    }
+
+    fn shares_number(self, other: Port) -> bool {
+        self.public == other.public || self.container == other.container
+    }
+
     /// Returns the name of the proxy's listener, which identifies the port within a fleet.
     pub(crate) fn listener(self) -> ListenerName {
         ListenerName { transport: self.protocol.transport(), port: self.container }
@@ -70,6 +81,8 @@ pub(crate) struct FleetPorts {
     opening: Opening,
     /// The public ports on which a load balancer terminates TLS.
     offloaded: Vec<u16>,
+    /// Whether HTTPS ports also serve HTTP/3.
+    http3: bool,
     /// Reports the extra and offloaded ports that are ignored.
     pub(crate) findings: Vec<Finding>,
 }
@@ -77,30 +90,37 @@ pub(crate) struct FleetPorts {
 impl FleetPorts {
     pub(crate) fn new(own: FleetSettings, public: FleetSettings, extra: &[ExtraPort], opens_ports: bool) -> FleetPorts {
         let mut offered = vec![
-            Port { public: public.http_port, container: own.http_port, protocol: FleetProtocol::Http },
-            Port { public: public.https_port, container: own.https_port, protocol: FleetProtocol::Https },
+            Port::new(public.http_port, own.http_port, FleetProtocol::Http),
+            Port::new(public.https_port, own.https_port, FleetProtocol::Https),
         ];
         let mut findings = Vec::new();
         for (at, ExtraPort { port: public, container_port, protocol }) in extra.iter().cloned().enumerate() {
             let container = container_port.unwrap_or(public);
+            let port = Port::new(public, container, protocol);
             let mut others = offered.iter().filter(|other| other.protocol.transport() == protocol.transport());
-            let is_taken = others.any(|other| other.public == public || other.container == container);
+            let is_taken = others.any(|other| other.shares_number(port));
             if is_taken || public == 0 || container == 0 {
                 let message = format!(
                     "port {public} (container port {container}) is 0 or already in use, so it is ignored; use another"
                 );
                 findings.push(Finding::warning(Reason::SettingInvalid, format!("spec.extraPorts[{at}]"), message));
             } else {
-                offered.push(Port { public, container, protocol });
+                offered.push(port);
             }
         }
         let opening = if opens_ports { Opening::Locally } else { Opening::Never };
-        FleetPorts { offered, opening, offloaded: Vec::new(), findings }
+        FleetPorts { offered, opening, offloaded: Vec::new(), http3: false, findings }
     }
 
     /// Returns the ports of a Gateway's own fleet, which has only those that listeners ask for.
     pub(crate) fn on_request() -> FleetPorts {
-        FleetPorts { offered: Vec::new(), opening: Opening::InService, offloaded: Vec::new(), findings: Vec::new() }
+        FleetPorts {
+            offered: Vec::new(),
+            opening: Opening::InService,
+            offloaded: Vec::new(),
+            http3: false,
+            findings: Vec::new(),
+        }
     }
 
     /// Applies `tls.offloadedPorts`. An offered HTTPS port among them becomes an HTTP port.
@@ -123,6 +143,27 @@ impl FleetPorts {
                     self.findings.push(Finding::warning(Reason::SettingInvalid, field, message));
                 }
             }
+        }
+        self
+    }
+
+    /// Applies `tls.http3`, after `tls.offloadedPorts`. An extra UDP port with the number of an HTTPS port is ignored.
+    pub(crate) fn with_http3(mut self, is_enabled: bool) -> FleetPorts {
+        self.http3 = is_enabled;
+        for port in &mut self.offered {
+            port.http3 = is_enabled && port.protocol == FleetProtocol::Https;
+        }
+
+        let http3_ports: Vec<Port> = self.offered.iter().copied().filter(|port| port.http3).collect();
+        let is_taken = |port: &mut Port| {
+            port.protocol == FleetProtocol::Udp && http3_ports.iter().any(|https| https.shares_number(*port))
+        };
+        for Port { public, container, .. } in self.offered.extract_if(.., is_taken) {
+            let message = format!(
+                "UDP port {public} (container port {container}) is in use by HTTP/3, so it is ignored; use another, or \
+                 turn off tls.http3"
+            );
+            self.findings.push(Finding::warning(Reason::SettingInvalid, "spec.extraPorts", message));
         }
         self
     }
@@ -152,21 +193,24 @@ impl FleetPorts {
     /// Returns the port that is opened when a listener asks for one that is not offered. The error says why none is.
     pub(crate) fn open(&self, protocol: FleetProtocol, public: u16) -> Result<Port, String> {
         let reserved = || Err(format!("port {public} is reserved; use another"));
-        let container = match (self.opening, protocol.transport(), public) {
-            (Opening::Never, ..) => {
+        // HTTP/3 uses the same container port as HTTPS, so its number must then be substituted for UDP as well.
+        let has_substitutes = protocol.transport() == Transport::Tcp || self.http3;
+        let container = match (self.opening, public) {
+            (Opening::Never, _) => {
                 let offered = self.offered.iter().map(|port| format!("{} {}", port.protocol.as_str(), port.public));
                 return Err(format!(
                     "the fleet does not offer port {public} (available: {}); its owner can add it to extraPorts",
                     offered.collect::<Vec<_>>().join(", ")
                 ));
             }
-            (.., 0) => return reserved(),
-            (Opening::InService, Transport::Tcp, _) if SUBSTITUTE_PORTS.contains(&public) => return reserved(),
-            (Opening::InService, Transport::Tcp, _) => {
+            (_, 0) => return reserved(),
+            (Opening::InService, _) if has_substitutes && SUBSTITUTE_PORTS.contains(&public) => return reserved(),
+            (Opening::InService, _) if has_substitutes => {
                 POD_PORTS.iter().position(|port| *port == public).map_or(public, |at| SUBSTITUTE_PORTS[at])
             }
             _ => public,
         };
-        Ok(Port { public, container, protocol })
+        let http3 = self.http3 && protocol == FleetProtocol::Https && !self.offloaded.contains(&public);
+        Ok(Port { public, container, protocol, http3 })
     }
 }

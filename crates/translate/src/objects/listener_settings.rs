@@ -56,6 +56,10 @@ pub struct TlsSettings {
     pub versions: Vec<TlsVersion>,
     /// Offer HTTP/2 (`use-http2`).
     pub http2: bool,
+    /// Serve HTTP/3 on the UDP port with the number of each HTTPS port. It needs TLS 1.3, and cannot be combined with
+    /// the PROXY protocol.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub http3: bool,
 }
 
 impl TlsSettings {
@@ -77,6 +81,7 @@ impl Default for TlsSettings {
             reject_handshake: false,
             versions,
             http2: true,
+            http3: false,
         }
     }
 }

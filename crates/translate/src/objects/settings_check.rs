@@ -44,9 +44,31 @@ pub fn remove_bad_settings(settings: &mut Value) -> Vec<BadSetting> {
     if !keeps("spec.settings", settings, &SCHEMA, &mut bad) {
         *settings = Value::Object(Map::new());
     }
+    if let Some(why) = http3_conflict(settings) {
+        settings["tls"]["http3"] = Value::Bool(false);
+        bad.push(BadSetting { field: "spec.settings.tls.http3".to_owned(), why: why.to_owned(), guards: false });
+    }
     bad.sort_by_key(|setting| !setting.guards);
     bad.truncate(FINDINGS_MAX);
     bad
+}
+
+/// Returns why `tls.http3` cannot be true together with the other settings. The proxies would reject their listeners.
+fn http3_conflict(settings: &Value) -> Option<&'static str> {
+    let tls = &settings["tls"];
+    if tls["http3"] != true {
+        return None;
+    }
+    if !settings["proxyProtocolSourceRanges"][0].is_null() {
+        return Some(
+            "true cannot be combined with proxyProtocolSourceRanges, because QUIC has no PROXY protocol header; remove \
+             one of the two",
+        );
+    }
+    if tls["versions"].as_array().is_some_and(|versions| versions.iter().all(|version| version != "TLSv1.3")) {
+        return Some("true needs TLS 1.3; add TLSv1.3 to tls.versions");
+    }
+    None
 }
 
 /// Returns the settings that are directly in `spec` or below a misspelled `settings`.

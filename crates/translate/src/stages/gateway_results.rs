@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use compact_str::CompactString;
-use config::ListenerName;
+use config::{ListenerName, Transport};
 
 use crate::cluster::FleetName;
 use crate::collections::{SmallMap, SmallSet, Table};
@@ -51,13 +51,21 @@ pub(crate) struct GatewayStages {
 impl GatewayStages {
     /// Returns the oldest request for each port that is opened on request, sorted by transport and container port.
     pub(crate) fn requested_ports(&self, fleet: &FleetName) -> Vec<PortRequest> {
-        let ports = self.port_requests.get(fleet).into_iter().flat_map(SmallMap::values);
-        ports.filter_map(|requests| Some(*requests.first()?.1)).collect()
+        let names = self.port_requests.get(fleet).into_iter().flat_map(SmallMap::keys);
+        names
+            .filter_map(|&name| self.port_request(fleet, name).filter(|oldest| oldest.port.listener() == name))
+            .collect()
     }
 
-    /// Returns the oldest request for a port.
+    /// Returns the oldest request for a port. For a UDP port with HTTP/3, it is that of the TCP port.
     pub(crate) fn port_request(&self, fleet: &FleetName, port: ListenerName) -> Option<PortRequest> {
-        Some(*self.port_requests.get(fleet)?.get(&port)?.first()?.1)
+        let ports = self.port_requests.get(fleet)?;
+        if let Some(request) = http3_request(ports, port.port) {
+            return Some(request);
+        }
+        let mut oldest = *ports.get(&port)?.first()?.1;
+        oldest.port.http3 = false;
+        Some(oldest)
     }
 
     /// Adds or removes the port requests of a parent.
@@ -94,4 +102,24 @@ impl GatewayStages {
         output.attached.keys().for_each(|(parent, section)| self.attached_routes.count(parent, section, add));
         output.ancestors.iter().for_each(|(policy, gateway)| self.ancestors.count(policy, gateway, add));
     }
+}
+
+/// Returns the oldest request for the TCP port `number`, if the UDP port with that number serves HTTP/3.
+///
+/// A UDP listener of an older object keeps its port. Otherwise a ListenerSet could take it by adding an HTTPS listener.
+fn http3_request(ports: &SmallMap<ListenerName, PortRequests>, number: u16) -> Option<PortRequest> {
+    let of_tcp = ports.get(&ListenerName { transport: Transport::Tcp, port: number })?;
+    let mut oldest = *of_tcp.first()?.1;
+    if !oldest.port.protocol.uses_tls() {
+        return None;
+    }
+
+    // The oldest listener may have the protocol TLS, which shares its port with HTTPS.
+    let ((https_claim, _), _) = of_tcp.iter().find(|(_, request)| request.port.http3)?;
+    let of_udp = ports.get(&ListenerName { transport: Transport::Udp, port: number });
+    if of_udp.and_then(SmallMap::first).is_some_and(|((udp_claim, _), _)| udp_claim < https_claim) {
+        return None;
+    }
+    oldest.port.http3 = true;
+    Some(oldest)
 }

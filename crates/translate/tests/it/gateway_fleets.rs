@@ -187,6 +187,79 @@ fn the_service_has_the_ports_of_the_gateway_and_its_listener_sets() {
     );
 }
 
+/// Returns the ports of the Service of Gateway `a/web`, such as `443/UDP>443`.
+fn service_ports(fixture: &Fixture) -> Vec<String> {
+    let ports = fixture.infrastructure("a/web").unwrap().service.ports;
+    let transport = |is_udp| if is_udp { "UDP" } else { "TCP" };
+    ports.iter().map(|port| format!("{}/{}>{}", port.port, transport(port.is_udp), port.target_port)).collect()
+}
+
+/// Returns the messages of the findings about the port of a listener.
+fn port_findings(fixture: &Fixture, kind: ObjectKind, name: &str) -> Vec<String> {
+    let draft = fixture.draft(kind, name);
+    let findings = draft.findings.iter().filter(|finding| finding.field.ends_with("].port"));
+    findings.map(|finding| finding.message.to_string()).collect()
+}
+
+fn listener_on(port: u16, protocol: &str) -> Value {
+    json!({"name": format!("{}-{port}", protocol.to_lowercase()), "port": port, "protocol": protocol})
+}
+
+#[test]
+fn with_http3_each_https_port_of_the_service_also_has_udp_and_no_listener_of_the_gateway_takes_it() {
+    let mut fixture = Fixture::new(&json!({"settings": {"tls": {"http3": true}}}));
+    let passthrough = json!({"name": "tls", "port": 444, "protocol": "TLS", "tls": {"mode": "Passthrough"}});
+    let listeners = json!([
+        listener_on(443, "UDP"),
+        listener_on(443, "HTTPS"),
+        listener_on(9446, "HTTPS"),
+        listener_on(65446, "UDP"),
+        listener_on(444, "UDP"),
+        passthrough,
+    ]);
+    fixture.put([gateway("a/web", 0, &json!({"listeners": listeners}))]);
+    assert_eq!(
+        service_ports(&fixture),
+        ["443/TCP>443", "443/UDP>443", "444/TCP>444", "444/UDP>444", "9446/TCP>65446", "9446/UDP>65446"]
+    );
+    let resources = fixture.resources("a/web");
+    assert!(resources.contains("udp/444") && !resources.contains("udp/443"), "{resources}");
+    let findings = port_findings(&fixture, ObjectKind::Gateway, "a/web");
+    assert!(
+        findings[0].contains("HTTP/3 on UDP port 443") && findings[1].contains("65446 is reserved"),
+        "{findings:?}"
+    );
+
+    fixture.put([fleet_template(&json!({}))]);
+    assert_eq!(port_findings(&fixture, ObjectKind::Gateway, "a/web"), [""; 0]);
+    assert!(fixture.resources("a/web").contains("udp/443"));
+}
+
+#[test]
+fn a_listener_set_takes_neither_the_http3_port_nor_the_udp_port_of_an_older_object() {
+    let mut fixture = Fixture::new(&json!({"settings": {"tls": {"http3": true}}}));
+    let put_gateway = |fixture: &mut Fixture, listeners: Value| {
+        let fields = json!({"listeners": listeners, "allowedListeners": {"namespaces": {"from": "All"}}});
+        fixture.put([gateway("a/web", 0, &fields)]);
+    };
+    put_gateway(&mut fixture, json!([listener_on(443, "HTTPS"), listener_on(53, "UDP")]));
+    let listeners = [listener_on(443, "UDP"), listener_on(53, "HTTPS")];
+    let spec = json!({"parentRef": {"namespace": "a", "name": "web"}, "listeners": listeners});
+    fixture.put([manifest("ListenerSet", "b", "set", 1, spec)]);
+
+    assert_eq!(service_ports(&fixture), ["53/TCP>53", "53/UDP>53", "443/TCP>443", "443/UDP>443"]);
+    let resources = fixture.resources("a/web");
+    assert!(resources.contains("udp/53") && !resources.contains("udp/443"), "{resources}");
+    assert_eq!(port_findings(&fixture, ObjectKind::Gateway, "a/web"), [""; 0]);
+    let findings = port_findings(&fixture, ObjectKind::ListenerSet, "b/set");
+    assert!(matches!(&findings[..], [one] if one.contains("HTTP/3 on UDP port 443")), "{findings:?}");
+
+    put_gateway(&mut fixture, json!([listener_on(80, "HTTP")]));
+    let resources = fixture.resources("a/web");
+    assert!(resources.contains("udp/443") && !resources.contains("udp/53"), "{resources}");
+    assert_eq!(port_findings(&fixture, ObjectKind::ListenerSet, "b/set"), [""; 0]);
+}
+
 #[test]
 fn a_gateway_without_a_usable_listener_gets_no_objects_but_its_proxies_lose_their_routes() {
     let mut fixture = Fixture::new(&json!({}));

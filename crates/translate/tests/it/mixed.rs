@@ -265,6 +265,7 @@ fn fleet(rng: &mut Rng) -> Value {
         ),
         ("/spec", "serviceName", json!("edge")),
         ("/spec", "listeners", json!([listener(8080, "HTTP"), listener(*rng.pick(&[8443, 8443, 8080]), "HTTPS")])),
+        ("/spec/settings", "tls", json!({"http3": true})),
         ("/spec/settings", "defaultBackend", json!({"serviceName": "edge"})),
         ("/spec/settings", "blockedSourceRanges", json!([rng.pick(&["10.0.0.0/8", "10.0.0.0/8", "invalid"])])),
         ("/spec/settings", "blockedUserAgents", json!([rng.pick(&["a", "b"])])),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::{Domain, ListenerName};
+use config::{Domain, ListenerName, Transport};
 use gateway_types::{FrontendTls, FrontendValidation, GROUP, ObjectReference, RouteKind};
 
 use crate::gateway::fleet::{FleetPorts, Port, PortRequest};
@@ -158,11 +158,13 @@ fn port(
         Finding::new(ConditionReason::UnsupportedProtocol, format!("{field}.protocol"), message)
     })?;
     let Some(ports) = ports else { return Ok(None) };
+    let of_tcp = ports.find(Transport::Tcp, spec.port);
     match ports.find(protocol.transport(), spec.port) {
         Some(port) if port.protocol.is_compatible(protocol) => Ok(Some((port, true))),
         // The listener is invalid but keeps its claim, so that offloading a port hands no host to another namespace.
         Some(port) if ports.is_offloaded(port) && protocol.uses_tls() => Ok(Some((port, true))),
         Some(port) => Err(protocol_conflict(field, spec.port, port.protocol)),
+        None if of_tcp.is_some_and(|port| port.http3) => Err(http3_conflict(field, spec.port)),
         None => match ports.open(protocol, spec.port) {
             Ok(port) => Ok(Some((port, false))),
             Err(why) => Err(Finding::new(ConditionReason::PortUnavailable, format!("{field}.port"), why)),
@@ -173,6 +175,12 @@ fn port(
 pub(super) fn protocol_conflict(field: &str, port: u16, served: FleetProtocol) -> Finding<ConditionReason> {
     let message = format!("the fleet serves {} on port {port}; use that protocol or another port", served.as_str());
     Finding::new(ConditionReason::ProtocolConflict, format!("{field}.protocol"), message)
+}
+
+/// Refuses a UDP listener on the number of an HTTPS port.
+pub(super) fn http3_conflict(field: &str, port: u16) -> Finding<ConditionReason> {
+    let message = format!("the fleet serves HTTP/3 on UDP port {port}; use another port");
+    Finding::new(ConditionReason::PortUnavailable, format!("{field}.port"), message)
 }
 
 fn kinds(

@@ -3,14 +3,14 @@
 use config::{CertificateName, ClientAuth, ClientVerify, ListenerName};
 use gateway_types::{FrontendValidation, ObjectReference};
 
-use super::listener::{self, Listener, protocol_conflict};
+use super::listener::{self, Listener, http3_conflict, protocol_conflict};
 use super::{Parent, acme};
 use crate::cluster::FleetName;
 use crate::gateway::ca_bundle::{self, CaSource};
 use crate::gateway::fleet::PortRequest;
 use crate::gateway::grant::{self, GrantView};
 use crate::model::{CertificateRequest, ConditionReason, Finding, HostKey, Reason, SecretFile};
-use crate::objects::{NamespacedName, ObjectId, ObjectKind};
+use crate::objects::{FleetProtocol, NamespacedName, ObjectId, ObjectKind};
 use crate::references::certificate::{self, CertificateState};
 use crate::tenancy::port_claims::{ClaimedBy, ListenerClaim, ListenerMode, PortEntry};
 
@@ -19,7 +19,7 @@ const INTERMEDIATES_MAX: u8 = 6;
 
 /// Read access to the ports that are opened on request.
 pub(crate) trait PortView: GrantView {
-    /// Returns the oldest request for a port.
+    /// Returns the request that decides the protocol of a port. For a UDP port with HTTP/3, it is that of the TCP port.
     fn port_request(&self, fleet: &FleetName, port: ListenerName) -> Option<PortRequest>;
 }
 
@@ -126,7 +126,10 @@ fn listener_of(view: &dyn PortView, parent: &Parent, index: usize, listener: &Li
     let requests = listener.request.zip(oldest);
     let conflict = requests.filter(|(own, oldest)| !own.port.protocol.is_compatible(oldest.port.protocol));
     let site = if conflict.is_none() { site.zip(listener.domain.clone()).zip(listener.mode) } else { None };
-    let conflict = conflict.map(|(_, oldest)| protocol_conflict(&field, listener.port, oldest.port.protocol));
+    let conflict = conflict.map(|(own, oldest)| match own.port.protocol {
+        FleetProtocol::Udp => http3_conflict(&field, listener.port),
+        _ => protocol_conflict(&field, listener.port, oldest.port.protocol),
+    });
     // Within one object nobody wins, unless an older object has decided the protocol (GEP-1713).
     let ambiguous = requests.filter(|(own, oldest)| own.is_ambiguous && oldest.is_ambiguous).map(|_| {
         let message = format!("another listener has port {} and another protocol; change either", listener.port);

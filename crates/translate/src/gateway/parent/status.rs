@@ -142,10 +142,13 @@ fn may_order(view: &dyn OwnerView, entry: &PortEntry) -> Result<(), String> {
 
 fn with_ports(view: &dyn AttachedView, infrastructure: &Infrastructure) -> Arc<Infrastructure> {
     let mut complete = infrastructure.clone();
-    let ports = view.requested_ports(&infrastructure.fleet).into_iter().map(|Port { public, container, protocol }| {
-        GatewayPort { port: public, is_udp: protocol == FleetProtocol::Udp, target_port: container }
-    });
-    complete.service.ports = ports.collect();
+    for Port { public, container, protocol, http3 } in view.requested_ports(&infrastructure.fleet) {
+        let port = GatewayPort { port: public, is_udp: protocol == FleetProtocol::Udp, target_port: container };
+        complete.service.ports.push(port);
+        if http3 {
+            complete.service.ports.push(GatewayPort { is_udp: true, ..port });
+        }
+    }
     complete.service.ports.sort();
     if let Some(internal) = &mut complete.internal_service {
         internal.ports.clone_from(&complete.service.ports);

@@ -140,3 +140,17 @@ fn listed_additions_raise_the_version_of_exactly_the_bodies_that_an_older_proxy_
         assert_eq!(is_raised, checked.is_err(), "{name}: {id}: {checked:?}");
     }
 }
+
+#[test]
+fn with_http3_only_the_https_listener_is_too_new_for_the_proxy_of_0_2_0() {
+    let mut fleet = support::shared_hosts::fleet(&serde_json::json!({}));
+    fleet["spec"]["settings"]["tls"] = serde_json::json!({"http3": true});
+    let mut cluster = ClusterState::new(support::settings(false, true));
+    cluster.apply(&Change::Put(support::object(fleet)));
+    let translation = translate(&cluster);
+    let resources = translation.fleets.values().flat_map(|fleet| fleet.resources.values());
+    let pushed: Vec<_> = resources.map(|resource| ("http3".to_owned(), resource.clone())).collect();
+
+    let rejected = rejected_by(&testkit::release("0.2.0"), &pushed);
+    assert!(matches!(&rejected[..], [one] if one.ends_with("tcp/443: it has the schema version 2")), "{rejected:?}");
+}

@@ -102,6 +102,24 @@ fn an_object_that_is_invalid_in_itself_is_denied() {
         (own("ProxyFleet", json!({ "settings": { "blockedSourceRanges": ["10.0.0.0/33"] } })), "blockedSourceRanges"),
         (own("ProxyFleet", json!({ "settings": { "globalAuth": { "url": "http://a.test/$typo" } } })), "Auth.url:"),
         (own("ProxyFleet", json!({ "extraPorts": [{ "port": 80, "protocol": "TCP" }] })), "spec.extraPorts[0]"),
+        (
+            own("ProxyFleet", json!({ "settings": { "tls": { "http3": true, "versions": ["TLSv1.2"] } } })),
+            "spec.settings.tls.http3: true needs TLS 1.3",
+        ),
+        (
+            own(
+                "ProxyFleetTemplate",
+                json!({ "settings": { "tls": { "http3": true }, "proxyProtocolSourceRanges": ["10.0.0.0/8"] } }),
+            ),
+            "spec.settings.tls.http3: true cannot be combined with proxyProtocolSourceRanges",
+        ),
+        (
+            own(
+                "ProxyFleet",
+                json!({ "settings": { "tls": { "http3": true } }, "extraPorts": [{ "port": 443, "protocol": "UDP" }] }),
+            ),
+            "spec.extraPorts: UDP port 443",
+        ),
         (own("ProxyFleet", json!({ "addresses": ["not a name"] })), "spec.addresses[0]"),
         (own("ProxyFleetTemplate", json!({ "limits": { "addresses": ["10.0.0.0/33"] } })), "spec.limits.addresses"),
         (
