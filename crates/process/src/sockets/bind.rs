@@ -21,10 +21,19 @@ const BACKLOG: i32 = 4096;
 /// # Errors
 /// Returns errors from socket(2), bind(2) and listen(2).
 pub fn bind(transport: Transport, port: u16) -> io::Result<OwnedFd> {
-    match bind_family(transport, SocketAddr::V6(SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, port, 0, 0))) {
+    bind_all_addresses(transport, port, false)
+}
+
+/// Like [`bind`], with `SO_REUSEPORT`. The kernel delivers all datagrams of a flow to one of the sockets of a port.
+pub(super) fn bind_udp_reusing_port(port: u16) -> io::Result<OwnedFd> {
+    bind_all_addresses(Transport::Udp, port, true)
+}
+
+fn bind_all_addresses(transport: Transport, port: u16, reuses_port: bool) -> io::Result<OwnedFd> {
+    match bind_family(transport, SocketAddr::V6(SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, port, 0, 0)), reuses_port) {
         Err(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL | Errno::PROTONOSUPPORT) => {
             let address = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port));
-            bind_family(transport, address).map_err(io::Error::from)
+            bind_family(transport, address, reuses_port).map_err(io::Error::from)
         }
         result => result.map_err(io::Error::from),
     }
@@ -37,12 +46,12 @@ pub fn bind(transport: Transport, port: u16) -> io::Result<OwnedFd> {
 pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = match address {
         SocketAddr::V6(any) if any.ip().is_unspecified() => bind(Transport::Tcp, any.port())?,
-        _ => bind_family(Transport::Tcp, address)?,
+        _ => bind_family(Transport::Tcp, address, false)?,
     };
     Ok(socket.into())
 }
 
-fn bind_family(transport: Transport, address: SocketAddr) -> Result<OwnedFd, Errno> {
+fn bind_family(transport: Transport, address: SocketAddr, reuses_port: bool) -> Result<OwnedFd, Errno> {
     let family = if address.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
     let kind = match transport {
         Transport::Tcp => SocketType::STREAM,
@@ -55,6 +64,9 @@ fn bind_family(transport: Transport, address: SocketAddr) -> Result<OwnedFd, Err
     if transport == Transport::Tcp {
         // Lets a port be opened again while old connections of it are still in TIME_WAIT (RFC 9293 section 3.6.1).
         sockopt::set_socket_reuseaddr(&socket, true)?;
+    }
+    if reuses_port {
+        sockopt::set_socket_reuseport(&socket, true)?;
     }
     rustix::net::bind(&socket, &address)?;
     if transport == Transport::Tcp {

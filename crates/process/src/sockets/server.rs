@@ -13,6 +13,7 @@ use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Interest};
 use tokio::net::{UnixListener, UnixStream};
 
+use super::bind::bind_udp_reusing_port;
 use super::protocol::{LINE_LIMIT, Port, Request, Response};
 use super::{KeeperError, Transport, bind, codes, local_port};
 
@@ -26,6 +27,8 @@ const MAX_CLIENTS: usize = 256;
 pub struct Keeper {
     inner: Arc<Mutex<Sockets>>,
     grace: Duration,
+    /// See [`Keeper::for_several_proxies`].
+    separates_udp: bool,
 }
 
 #[derive(Debug, Default)]
@@ -60,7 +63,13 @@ impl Keeper {
 
     /// Creates a keeper that closes abandoned ports after `grace`.
     pub fn with_grace(grace: Duration) -> Keeper {
-        Keeper { inner: Arc::default(), grace }
+        Keeper { inner: Arc::default(), grace, separates_udp: false }
+    }
+
+    /// Creates a keeper that gives each client a UDP socket of its own, and does not keep that socket. With a shared
+    /// socket, the datagrams of one QUIC connection would be spread over all proxies.
+    pub fn for_several_proxies() -> Keeper {
+        Keeper { separates_udp: true, ..Keeper::new() }
     }
 
     /// Binds a TCP port for the keeper's lifetime and returns its number. Port 0 selects a free port.
@@ -130,6 +139,11 @@ impl Keeper {
         if port.port == 0 {
             return Err(KeeperError::new(codes::BAD_REQUEST, "port 0 cannot be shared"));
         }
+        if self.separates_udp && port.transport == Transport::Udp {
+            let own = bind_udp_reusing_port(port.port);
+            return own.map(Arc::new).map_err(|error| KeeperError::from_bind(port.transport, port.port, &error));
+        }
+
         let mut sockets = self.lock();
         sockets.last_version += 1;
         let version = sockets.last_version;

@@ -1,7 +1,7 @@
 //! Tests socket sharing, handover between workers, and the closing of ports.
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
@@ -18,8 +18,11 @@ struct Fixture {
 
 impl Fixture {
     async fn new(grace: Duration) -> Fixture {
+        Fixture::serving(Keeper::with_grace(grace))
+    }
+
+    fn serving(keeper: Keeper) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
-        let keeper = Keeper::with_grace(grace);
         let listener = UnixListener::bind(dir.path().join("k")).unwrap();
         let serving = keeper.clone();
         tokio::spawn(async move { serving.serve(listener).await });
@@ -197,4 +200,27 @@ async fn udp_ports_are_kept_too() {
     let port = local_port(&bind(Transport::Udp, 0).unwrap()).unwrap();
     let socket = fixture.client().await.listen(Transport::Udp, port).await.unwrap();
     assert_eq!(local_port(&socket).unwrap(), port);
+}
+
+#[tokio::test]
+async fn with_several_proxies_only_one_can_read_the_datagrams_of_a_flow() {
+    let fixture = Fixture::serving(Keeper::for_several_proxies());
+    let port = local_port(&bind(Transport::Udp, 0).unwrap()).unwrap();
+    let first = UdpSocket::from(fixture.client().await.listen(Transport::Udp, port).await.unwrap());
+    let second = UdpSocket::from(fixture.client().await.listen(Transport::Udp, port).await.unwrap());
+    let proxies = [first, second];
+
+    let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    for _ in 0..20 {
+        client.send_to(b"x", (Ipv4Addr::LOCALHOST, port)).unwrap();
+    }
+    let mut received = [0, 0];
+    let limit = Instant::now() + Duration::from_secs(10);
+    while received.iter().sum::<u32>() < 20 {
+        assert!(Instant::now() < limit, "{received:?}");
+        for (count, proxy) in received.iter_mut().zip(&proxies) {
+            *count += u32::from(proxy.recv(&mut [0]).is_ok());
+        }
+    }
+    assert!(received.contains(&0), "{received:?}");
 }

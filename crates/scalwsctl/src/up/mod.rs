@@ -60,7 +60,7 @@ fn serve(arguments: &UpArguments, log: Log) -> Result<()> {
     check_not_nested(&manifests, &state)?;
     let acme = Acme::prepare(&arguments.acme, &manifests, &state)?;
 
-    let keeper = Keeper::new();
+    let keeper = if arguments.replicas > 1 { Keeper::for_several_proxies() } else { Keeper::new() };
     let http = pin(&keeper, arguments.http)?;
     if arguments.https == arguments.http && arguments.http != 0 {
         anyhow::bail!("--http and --https are both {http}; use different ports");
