@@ -145,6 +145,8 @@ fleet:
     # The container ports that the Service sends to. Set https to http if an HTTP load balancer terminates TLS; for a layer 4 one,
     # use fleet.settings.tls.offloadedPorts.
     targetPorts: {http: http, https: https}
+    # Whether the Service gets UDP ports with fleet.settings.tls.http3. Disable this if its load balancer cannot mix TCP and UDP (docs/guides/http3.md).
+    http3: true
     # Fixed node ports, such as {http: 30080, https: 30443}.
     nodePorts: {}
     externalIPs: []
@@ -154,7 +156,7 @@ fleet:
     loadBalancerIP: ""
     loadBalancerSourceRanges: []
     # A second Service, NAME-internal, for the same proxies and routes. It takes the keys of fleet.service, and inherits the type, traffic policy,
-    # IP families, ports and target ports. Its address is not published in any status.
+    # IP families, ports, target ports and http3. Its address is not published in any status.
     internal:
       # Create the second Service.
       enabled: false

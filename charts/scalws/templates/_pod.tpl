@@ -117,6 +117,10 @@ spec:
     {{- include "scalws.env" (list 4 $fleet.logLevel $fleet.agent.extraEnv) }}
     ports:
     - {name: metrics, containerPort: 9446}
+    {{- /* scalwsd listens on it, but a client-side merge cannot keep two ports with one number in the same container. */}}
+    {{- if and $shared $fleet.hostPort.enabled (hasKey (include "scalws.http3Ports" . | fromJson) (toString $fleet.ports.https)) }}
+    - {name: http3, containerPort: {{ $fleet.ports.https }}, hostPort: {{ $fleet.hostPort.ports.https }}, protocol: UDP}
+    {{- end }}
     {{- include "scalws.fields" (list 4 (pick $fleet.agent "livenessProbe")) }}
     # Keep applying endpoint changes during the drain delay.
     lifecycle: {preStop: {sleep: {seconds: {{ .Values.fleet.drain.delaySeconds }}}}}

@@ -11,12 +11,8 @@
 {{- if not (or .Values.controller.ingress .Values.controller.gatewayAPI) -}}
 {{- fail "controller.ingress and controller.gatewayAPI are both false; enable at least one" -}}
 {{- end -}}
-{{- /* Redirects must use the ports that clients connect to, not the container ports. */ -}}
-{{- $publicPorts := .Values.fleet.service.ports -}}
-{{- with and (eq .Values.fleet.service.type "ClusterIP") .Values.fleet -}}
-{{- if .hostNetwork }}{{ $publicPorts = .ports }}{{ else if .hostPort.enabled }}{{ $publicPorts = .hostPort.ports }}{{ end -}}
-{{- end -}}
-{{- $settings := mergeOverwrite (dict "publicPorts" (deepCopy $publicPorts)) (.Values.fleet.settings | default dict) -}}
+{{- $settings := include "scalws.settings" . | fromJson -}}
+{{- include "scalws.checkHTTP3" (list "fleet.settings" $settings) -}}
 {{- /* Maps from each port in use to the value that uses it. */ -}}
 {{- $public := dict -}}
 {{- $container := dict "9446" "the agent's metrics port" "9447" "the probe port of scalwsd" -}}
@@ -24,6 +20,13 @@
 {{- include "scalws.reservePort" (list $container (int $port) (print "fleet.ports." $scheme)) -}}
 {{- $_ := set $public (get $settings.publicPorts $scheme | int | toString) (print "fleet.settings.publicPorts." $scheme) -}}
 {{- $_ := set $public (get $.Values.fleet.service.ports $scheme | int | toString) (print "fleet.service.ports." $scheme) -}}
+{{- end -}}
+{{- range $containerPort, $port := include "scalws.http3Ports" . | fromJson -}}
+{{- $_ := set $container (print $containerPort "/UDP") "fleet.settings.tls.http3" -}}
+{{- $_ := set $public (print (int $port) "/UDP") "fleet.settings.tls.http3" -}}
+{{- if eq (int $containerPort) (int $.Values.fleet.ports.https) -}}
+{{- $_ := set $public (print (int $.Values.fleet.service.ports.https) "/UDP") "fleet.settings.tls.http3" -}}
+{{- end -}}
 {{- end -}}
 {{- range $index, $extra := .Values.fleet.extraPorts -}}
 {{- $transport := eq .protocol "UDP" | ternary "/UDP" "" -}}

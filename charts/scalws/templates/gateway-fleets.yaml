@@ -23,6 +23,7 @@
 {{- if and $values.service.loadBalancerSourceRanges (eq $values.service.type "NodePort") -}}
 {{- fail "gatewayFleets.service.loadBalancerSourceRanges has no effect on the type NodePort; remove it" -}}
 {{- end -}}
+{{- include "scalws.checkHTTP3" (list "gatewayFleets.settings" $values.settings) -}}
 apiVersion: scalws.io/v1alpha1
 kind: ProxyFleetTemplate
 metadata:

@@ -45,7 +45,8 @@ spec:
   policyTypes: [Ingress]
   ingress:
   - ports: [{port: {{ .Values.fleet.ports.http }}}, {port: {{ .Values.fleet.ports.https }}}
-    {{- range .Values.fleet.extraPorts }}, {port: {{ .containerPort | default .port }}{{ if eq .protocol "UDP" }}, protocol: UDP{{ end }}}{{ end }}]
+    {{- range .Values.fleet.extraPorts }}, {port: {{ .containerPort | default .port }}{{ if eq .protocol "UDP" }}, protocol: UDP{{ end }}}{{ end }}
+    {{- range $port, $_ := include "scalws.http3Ports" . | fromJson }}, {port: {{ $port }}, protocol: UDP}{{ end }}]
     {{- include "scalws.fields" (list 4 (dict "from" .Values.networkPolicies.clientsFrom)) }}
   - ports: [{port: metrics}, {port: 9447}]
     {{- include "scalws.fields" (list 4 (dict "from" .Values.networkPolicies.metricsFrom)) }}

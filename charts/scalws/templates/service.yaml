@@ -30,14 +30,24 @@ spec:
   selector: {{- include "scalws.proxySelector" $ | nindent 4 }}
   ports:
   {{- /* By number: running proxies change their ports with the ProxyFleet, but a port name changes only in new pods. */}}
+  {{- $ports := list }}
   {{- range $scheme, $port := .ports }}
-  {{- $target := get $service.targetPorts $scheme }}
-  - {name: {{ $scheme }}, port: {{ $port }}, targetPort: {{ get $.Values.fleet.ports (toString $target) | default $target }}
-    {{- with and $hasNodePorts (get ($service.nodePorts | default dict) $scheme) }}, nodePort: {{ . }}{{ end }}}
+    {{- $target := get $service.targetPorts $scheme }}
+    {{- $target = get $.Values.fleet.ports (toString $target) | default $target }}
+    {{- $nodePort := and $hasNodePorts (get ($service.nodePorts | default dict) $scheme) }}
+    {{- $ports = append $ports (dict "name" $scheme "port" $port "targetPort" $target "nodePort" $nodePort) }}
   {{- end }}
   {{- range $.Values.fleet.extraPorts }}
-  - {name: {{ lower .protocol }}-{{ .port }}, port: {{ .port }}, targetPort: {{ .containerPort | default .port }}
-    {{- if eq .protocol "UDP" }}, protocol: UDP{{ end }}
-    {{- with and $hasNodePorts (eq $serviceName $name) .nodePort }}, nodePort: {{ . }}{{ end }}}
+    {{- $nodePort := and $hasNodePorts (eq $serviceName $name) .nodePort }}
+    {{- $port := dict "name" (print (lower .protocol) "-" .port) "port" .port "targetPort" (.containerPort | default .port) "nodePort" $nodePort }}
+    {{- if eq .protocol "UDP" }}{{ $_ := set $port "protocol" "UDP" }}{{ end }}
+    {{- $ports = append $ports $port }}
+  {{- end }}
+  {{- $http3 := dict }}
+  {{- if dig "http3" (dig "http3" true $main) . }}{{ $http3 = include "scalws.http3Ports" $ | fromJson }}{{ end }}
+  {{- range include "scalws.http3ServicePorts" (list $ $serviceName $ports $http3) | fromJsonArray | concat $ports }}
+  - {name: {{ .name }}, port: {{ .port }}, targetPort: {{ .targetPort }}
+    {{- with .protocol }}, protocol: {{ . }}{{ end }}
+    {{- with .nodePort }}, nodePort: {{ . }}{{ end }}}
   {{- end }}
 {{- end }}

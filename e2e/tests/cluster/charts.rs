@@ -124,6 +124,19 @@ fn the_charts_match_their_snapshots_and_reject_invalid_values() -> Result<()> {
         ("tracing.endpoint=http://otel,tracing.ca.secretName=a", "tracing.endpoint"),
         ("tracing.endpoint=https://otel,tracing.ca.secretName=a,tracing.ca.configMapName=a", "tracing.ca"),
         ("gatewayFleets.enabled=true,fleet.extraEnv[0].name=OTEL_EXPORTER_OTLP_HEADERS", "gatewayFleets.pod.extraEnv"),
+        ("fleet.settings.tls.http3=true,fleet.settings.tls.versions={TLSv1.2}", "fleet.settings.tls.versions"),
+        (
+            "fleet.settings.tls.http3=true,fleet.settings.proxyProtocolSourceRanges={10.0.0.0/8}",
+            "fleet.settings.proxyProtocolSourceRanges",
+        ),
+        (
+            "gatewayFleets.enabled=true,gatewayFleets.settings.tls.http3=true,gatewayFleets.settings.tls.versions={TLSv1.2}",
+            "gatewayFleets.settings.tls.versions",
+        ),
+        (
+            "fleet.settings.tls.http3=true,fleet.extraPorts[0].port=443,fleet.extraPorts[0].protocol=UDP",
+            "fleet.settings.tls.http3",
+        ),
         ("enabled=false", "condition"),
         ("controler.replicas=1", "controler"),
         ("fleet.replicas=two", "fleet.replicas"),
@@ -402,6 +415,30 @@ fn a_port_number_can_be_used_once_for_each_transport() -> Result<()> {
         let ports = Value::from_iter(protocols.map(|protocol| json!({ "port": 53, "protocol": protocol })));
         let Some(rendered) = release(&[&format!("--set-json=fleet.extraPorts={ports}")]) else { return Ok(()) };
         ensure!(rendered.is_ok() == is_valid, "{protocols:?}: {rendered:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn http3_opens_udp_only_on_the_ports_where_the_proxies_terminate_https() -> Result<()> {
+    let extra = json!([{ "port": 444, "protocol": "HTTPS" }, { "port": 445, "protocol": "TLS" }]);
+    let extra = format!("--set-json=fleet.extraPorts={extra}");
+    let common = "--set=fleet.settings.tls.http3=true,fleet.ports.https=8443,networkPolicies.enabled=true";
+    for (values, of_service, of_policy) in [
+        ("fleet.replicas=2", vec![443, 444], vec![444, 8443]),
+        ("fleet.settings.tls.offloadedPorts={443}", vec![444], vec![444]),
+        ("fleet.service.targetPorts.https=http", vec![444], vec![444, 8443]),
+        ("fleet.service.http3=false", vec![], vec![444, 8443]),
+    ] {
+        let Some(rendered) = release(&[common, &extra, "--set", values]) else { return Ok(()) };
+        let rendered = rendered?;
+        let udp_ports = |kind: &str, pointer: &str| -> Vec<Value> {
+            let lists = rendered.iter().filter(|object| object["kind"] == kind);
+            let ports = lists.filter_map(|object| object.pointer(pointer)?.as_array()).flatten();
+            ports.filter(|port| port["protocol"] == "UDP").map(|port| port["port"].clone()).collect()
+        };
+        let found = [udp_ports("Service", "/spec/ports"), udp_ports("NetworkPolicy", "/spec/ingress/0/ports")];
+        ensure!(found[0] == of_service && found[1] == of_policy, "{values}: {found:?}");
     }
     Ok(())
 }
