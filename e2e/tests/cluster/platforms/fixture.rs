@@ -92,7 +92,13 @@ impl Fixture {
         waited.context(output)
     }
 
-    /// Runs Helm 4 in the release's namespace, and returns its stdout.
+    /// Makes the later commands use Helm 3, which merges on the client.
+    pub(super) fn use_helm_3(&mut self) -> Result<()> {
+        self.helm = built("current/bin/helm").context("Helm 3 is not built; run `cargo xtask cluster build`")?;
+        Ok(())
+    }
+
+    /// Runs Helm in the release's namespace, and returns its stdout.
     pub(super) fn helm(&self, arguments: &[&str]) -> Result<String> {
         let mut helm = Command::new(&self.helm);
         helm.args(arguments).args(NAMESPACE).env_clear();

@@ -6,4 +6,5 @@ mod defaults;
 mod eks;
 mod fixture;
 mod gke;
+mod http3;
 mod teams;
