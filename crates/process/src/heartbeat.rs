@@ -20,6 +20,33 @@ const HANG_TIMEOUT_SECONDS: u32 = 10;
 /// A silent child that uses CPU time may be overloaded or loading a large configuration, so its timeout is longer.
 const BUSY_FACTOR: u32 = 4;
 
+/// The content of a heartbeat.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Readiness {
+    /// The child cannot serve traffic.
+    #[default]
+    Unready,
+    /// The child serves traffic until its supervisor tells it to stop.
+    Ready,
+    /// The child has connections that need traffic to be routed to it even after its supervisor has told it to stop.
+    ReadyWhileDraining,
+}
+
+impl From<bool> for Readiness {
+    fn from(is_ready: bool) -> Readiness {
+        if is_ready { Readiness::Ready } else { Readiness::Unready }
+    }
+}
+
+impl Readiness {
+    fn decode(byte: u8) -> Readiness {
+        if byte == Readiness::ReadyWhileDraining as u8 {
+            return Readiness::ReadyWhileDraining;
+        }
+        Readiness::from(byte == Readiness::Ready as u8)
+    }
+}
+
 fn interval() -> Interval {
     let mut interval = tokio::time::interval(Duration::from_secs(1) / INTERVALS_PER_SECOND);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -28,13 +55,14 @@ fn interval() -> Interval {
 
 /// Sends heartbeats to the supervisor forever. `readiness` returns whether this process is ready for traffic, or `None`
 /// to omit a heartbeat.
-pub async fn send(readiness: impl Fn() -> Option<bool>) {
+pub async fn send<R: Into<Readiness>>(readiness: impl Fn() -> Option<R>) {
     let mut interval = interval();
     loop {
         interval.tick().await;
-        if let Some(ready) = readiness() {
+        if let Some(readiness) = readiness() {
+            let heartbeat = [readiness.into() as u8];
             // This fails if the supervisor is stopped or gone, or passed a pipe because it expects no heartbeats.
-            let _unread = rustix::net::send(io::stdin(), &[u8::from(ready)], SendFlags::DONTWAIT | SendFlags::NOSIGNAL);
+            let _unread = rustix::net::send(io::stdin(), &heartbeat, SendFlags::DONTWAIT | SendFlags::NOSIGNAL);
         }
     }
 }
@@ -59,24 +87,24 @@ impl Monitor {
         Ok((Monitor { socket, health }, OwnedFd::from(child).into()))
     }
 
-    /// Completes when the child `pid` is hung. Until then, passes its readiness to `set_ready` once per interval.
-    pub async fn hung(&mut self, pid: u32, set_ready: impl Fn(bool)) {
+    /// Completes when the child `pid` is hung. Until then, passes its readiness to `report` once per interval.
+    pub async fn hung(&mut self, pid: u32, report: impl Fn(Readiness)) {
         let mut interval = interval();
         while !self.health.is_hung() {
             interval.tick().await;
             match self.last_heartbeat() {
-                Some(ready) => self.health.record_heartbeat(ready),
+                Some(readiness) => self.health.record_heartbeat(readiness),
                 None => self.health.record_silence(cpu_time(pid)),
             }
-            set_ready(self.health.is_ready());
+            report(if self.health.is_ready() { self.health.reported } else { Readiness::Unready });
         }
     }
 
-    fn last_heartbeat(&mut self) -> Option<bool> {
+    fn last_heartbeat(&mut self) -> Option<Readiness> {
         let mut bytes = [0; 256];
         let mut last = None;
         while let Ok(len @ 1..) = self.socket.read(&mut bytes) {
-            last = Some(bytes[len - 1] != 0);
+            last = Some(Readiness::decode(bytes[len - 1]));
         }
         last
     }
@@ -94,7 +122,7 @@ fn cpu_time(pid: u32) -> Option<u64> {
 #[derive(Debug, Default)]
 struct Health {
     timeout: u32,
-    reported_ready: bool,
+    reported: Readiness,
     /// The time since the last heartbeat.
     silent: u32,
     /// The time since the last heartbeat or use of CPU time.
@@ -107,8 +135,8 @@ impl Health {
         Health { timeout: timeout_seconds.saturating_mul(INTERVALS_PER_SECOND), ..Health::default() }
     }
 
-    fn record_heartbeat(&mut self, ready: bool) {
-        *self = Health { timeout: self.timeout, reported_ready: ready, ..Health::default() };
+    fn record_heartbeat(&mut self, reported: Readiness) {
+        *self = Health { timeout: self.timeout, reported, ..Health::default() };
     }
 
     fn record_silence(&mut self, cpu_time: Option<u64>) {
@@ -120,7 +148,7 @@ impl Health {
 
     /// An overloaded child stays ready, because removing it from its Service would overload the others.
     fn is_ready(&self) -> bool {
-        self.reported_ready && self.idle < UNREADY_INTERVALS && !self.is_hung()
+        self.reported != Readiness::Unready && self.idle < UNREADY_INTERVALS && !self.is_hung()
     }
 
     fn is_hung(&self) -> bool {
@@ -135,7 +163,7 @@ mod tests {
     /// Returns after how many silent intervals a ready child is unready, and after how many it is hung.
     fn limits(cpu_time: impl Fn(u64) -> Option<u64>) -> (u64, u64) {
         let mut health = Health::new(HANG_TIMEOUT_SECONDS);
-        health.record_heartbeat(true);
+        health.record_heartbeat(Readiness::Ready);
         let (mut intervals, mut unready) = (0, None);
         while !health.is_hung() {
             intervals += 1;
@@ -160,7 +188,7 @@ mod tests {
         for ready in [true, false, true, true, false] {
             (0..39).for_each(|_| health.record_silence(Some(7)));
             assert!(!health.is_hung() && !health.is_ready());
-            health.record_heartbeat(ready);
+            health.record_heartbeat(ready.into());
             assert_eq!(health.is_ready(), ready);
         }
     }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal};
 use tokio::process::{Child, Command};
 
-use crate::heartbeat::Monitor;
+use crate::heartbeat::{Monitor, Readiness};
 
 /// A worker that exits sooner is restarted with a backoff.
 const MIN_UPTIME: Duration = Duration::from_secs(1);
@@ -30,6 +30,7 @@ pub struct Supervisor {
 
 impl Supervisor {
     /// Keeps a worker running until `shutdown` completes with its reason, and stores the worker's readiness in `ready`.
+    /// From then on, only [`Readiness::ReadyWhileDraining`] counts as ready.
     ///
     /// Call this on the main thread: the worker's parent-death signal is sent when the spawning thread exits.
     ///
@@ -49,14 +50,18 @@ impl Supervisor {
                             Ok(status) => tracing::error!(%status, "worker exited; restarting it"),
                             Err(error) => tracing::error!(%error, "failed to wait for the worker; restarting it"),
                         },
-                        () = monitor.hung(pid, set_ready) => {
+                        () = monitor.hung(pid, |readiness| set_ready(readiness != Readiness::Unready)) => {
                             let killed = worker.kill().await.is_ok();
                             tracing::error!(killed, "worker is not responding; restarting it");
                         }
                         why = &mut shutdown => {
-                            set_ready(false);
                             tracing::info!(why, "shutting down");
-                            return self.terminate(&mut worker).await;
+                            let report = |readiness| set_ready(readiness == Readiness::ReadyWhileDraining);
+                            let mut exit = std::pin::pin!(self.terminate(&mut worker));
+                            return tokio::select! {
+                                result = &mut exit => result,
+                                () = monitor.hung(pid, report) => exit.await,
+                            };
                         }
                     }
                 }

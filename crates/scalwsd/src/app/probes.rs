@@ -1,6 +1,7 @@
 //! Serves the kubelet's probes from the supervisor, so that an overloaded worker cannot make them time out.
 //!
 //! `/servingz` reflects the heartbeats of the worker's runtime, and `/readyz` also fails during the drain delay.
+//! After that delay, `/servingz` passes only while the worker has QUIC connections.
 //! `/healthz` covers only the supervisor, which restarts a hung worker itself and keeps the sockets open meanwhile.
 
 use std::collections::VecDeque;
