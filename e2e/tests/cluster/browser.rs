@@ -16,7 +16,7 @@ use testkit::until;
 
 const LIMIT: Duration = Duration::from_secs(90);
 /// It reads descriptor 3 and writes 4. No name resolves, so nothing leaves the machine.
-const START: &str = "exec chromium --headless --remote-debugging-pipe --disable-gpu --disable-quic --no-first-run --disable-sync \
+const START: &str = "exec chromium --headless --remote-debugging-pipe --disable-gpu --no-first-run --disable-sync \
     --disable-background-networking --disable-component-update --disable-dev-shm-usage --no-proxy-server \
     '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \"$@\" about:blank 3<&0 4>&1 </dev/null >&2";
 

@@ -3,6 +3,7 @@
 mod curl;
 mod forward_proxy;
 mod h2spec;
+mod http3;
 mod kubectl;
 mod program;
 mod python;
