@@ -14,6 +14,7 @@ use scalwsd as _;
 pub mod acme;
 pub mod cluster;
 pub mod http2_frames;
+pub mod http3_client;
 pub mod http_client;
 pub mod machine;
 pub mod many_clients;

@@ -129,7 +129,7 @@
     /.well-known/acme-challenge/t => a
     /.well-known/acme-challenge/t | POST => 401
     /.well-known/acme-challenge/t/admin /.well-known/acme-challenge/t?admin => 401
-    /.well-known/acme-challenge-app /.well-known/acme-challenge/t/../../../x => 308
+    http://h.test/.well-known/acme-challenge-app http://h.test/.well-known/acme-challenge/t/../../../x => 308
     https://h.test/.well-known/acme-challenge-app https://h.test/.well-known/acme-challenge/other => 401
   then:
   - fleet: {noAuthPaths: []}

@@ -67,8 +67,8 @@
   ingresses: {b: {auth-tls-secret: ca, ssl-redirect: false}}
   each: [{}, {tls: true}]
   requests: |
-    / => 403
-    / | from 10.8.0.1 | X-Forwarded-Proto: https => 403
+    http://h.test/ => 403
+    http://h.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => 403
 
 - story: An error page is ignored, and the host stays closed.
   of: [bug 93 https://github.com/kubernetes/ingress-nginx/issues/12205]

@@ -38,7 +38,7 @@
   of: [bug 52 https://github.com/oauth2-proxy/oauth2-proxy/issues/735]
   ingresses: {a: {auth-url: "http://<auth>/check"}}
   requests: |
-    /x?y=1 | PUT | body 10 | X-Original-Method: OPTIONS | X-Original-URL: /open | Cookie: s=1 => a | a got @bytes: 10
+    http://h.test/x?y=1 | PUT | body 10 | X-Original-Method: OPTIONS | X-Original-URL: /open | Cookie: s=1 => a | a got @bytes: 10
       | auth got /check | auth got @method: GET | auth got @bytes: 0 | auth got cookie: s=1 | auth got x-real-ip: 192.0.2.1
       | auth got x-original-method: PUT | auth got x-original-url: http://h.test/x?y=1 | auth got x-auth-request-redirect: /x?y=1
 
@@ -75,8 +75,8 @@
     a: {auth-url: "http://<auth>/", auth-signin: "https://sso.test/start"}
     b: {at: h.test/b, auth-url: "http://<auth>/", auth-signin: "https://sso.test/start?x=1", auth-signin-redirect-param: back}
   requests: |
-    /x?y=1&z | tell-auth: 401 => 302 | location: https://sso.test/start?rd=http://h.test%2Fx%3Fy%3D1%26z
-    /b | tell-auth: 401 => 302 | location: https://sso.test/start?x=1&back=http://h.test%2Fb
+    http://h.test/x?y=1&z | tell-auth: 401 => 302 | location: https://sso.test/start?rd=http://h.test%2Fx%3Fy%3D1%26z
+    http://h.test/b | tell-auth: 401 => 302 | location: https://sso.test/start?x=1&back=http://h.test%2Fb
     / | tell-auth: 403 => 403
 
 - story: The authentication request and the forwarding of its cookies are configurable.

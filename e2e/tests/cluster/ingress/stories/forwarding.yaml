@@ -53,7 +53,7 @@
       ports: [{}, {name: http}]
       endpoints: [{addresses: [<address a>]}]
   requests: |
-    / => 308
+    http://h.test/ => 308
     https://h.test/ => a | a got @tls: TLSv1_3
 
 - story: A mirror gets a copy without delaying the request. An invalid mirror never duplicates requests to the backend.

@@ -5,7 +5,7 @@
   fleet: {forwarded: {trustedProxies: [10.8.0.0/16]}}
   ingresses: {a: {}}
   requests: |
-    / | X-Forwarded-Host: x.test | X-Forwarded-Proto: https | X-Forwarded-Port: 1 | X_Forwarded_For: 10.9.0.1 => a
+    http://h.test/ | X-Forwarded-Host: x.test | X-Forwarded-Proto: https | X-Forwarded-Port: 1 | X_Forwarded_For: 10.9.0.1 => a
       | a got x-forwarded-host: h.test | a got x-forwarded-proto: http | a got x-forwarded-port: 80 | a got no x_forwarded_for
     / | from 10.8.0.1 | X-Forwarded-Host: x.test | X-Forwarded-Proto: https | X-Forwarded-Port: 1 => a
       | a got x-forwarded-host: x.test | a got x-forwarded-proto: https | a got x-forwarded-port: 1

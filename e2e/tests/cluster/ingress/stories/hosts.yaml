@@ -6,7 +6,7 @@
   ingresses: {a: {tls: true}, b: {at: b.test/, tls: true}}
   requests: |
     https://h.test/ => a | @certificate: default
-    / => 308
+    http://h.test/ => 308
     https://b.test/ => b | @certificate: b
   findings: [a SecretMissing]
   then:
@@ -47,7 +47,7 @@
   secrets: {both: [h.test, b.test]}
   ingresses: {a: {with: {spec: {tls: [{hosts: [h.test, b.test], secretName: both}]}}}, b: {at: b.test/}}
   requests: |
-    / => 308
+    http://h.test/ => 308
     b.test/ => b
   findings: [a CertificateConflict*b.test]
 
@@ -159,6 +159,7 @@
     https://x.y.h.test/ https://h.test/ => 404 | @certificate: default
 
 - story: Passthrough TLS terminates at the backend, and the allow list applies.
+  tcpOnly: true
   ingresses: {a: {ssl-passthrough: true, allowlist-source-range: 192.0.2.1}, b: {at: b.test/, tls: true}}
   requests: |
     https://h.test/ | as bob => a | @certificate: pod | a got @certificate: bob | a got no x-real-ip

@@ -15,7 +15,7 @@
   of: [bug 42 https://github.com/traefik/ingress-nginx-migration/pull/36]
   ingresses: {a: {from-to-www-redirect: true, auth-type: basic, auth-secret: users}}
   requests: |
-    www.h.test/x => 308 | location: http://h.test/x
+    http://www.h.test/x => 308 | location: http://h.test/x
     www.h.test:x/ => 400
     www.h.test:/ => 308 or 400
     / => 401
@@ -24,7 +24,7 @@
   of: [bug 45 https://github.com/kubernetes/ingress-nginx/issues/4662, hazard 6]
   ingresses: {a: {tls: true, whitelist-source-range: 10.9.0.0/16, permanent-redirect: "https://inner.test/"}}
   requests: |
-    / => 308 | location: https://h.test/
+    http://h.test/ => 308 | location: https://h.test/
     https://h.test/ => 403 | no location
     https://h.test/x | from 10.9.0.1 => 301 | location: https://inner.test/
 
@@ -32,19 +32,19 @@
   of: [bug 53 https://github.com/haproxytech/kubernetes-ingress/issues/807]
   ingresses: {a: {tls: true, auth-type: basic, auth-secret: users}}
   requests: |
-    / => 308 | no www-authenticate
+    http://h.test/ => 308 | no www-authenticate
     https://h.test/ => 401
 
 - story: Client-supplied headers cannot bypass the redirect.
   of: [bug 56 https://github.com/traefik/ingress-nginx-migration]
   ingresses: {a: {force-ssl-redirect: true}}
-  requests: "/ | X-Forwarded-Proto: https | X-Forwarded-Scheme: https | Forwarded: proto=https => 308"
+  requests: "http://h.test/ | X-Forwarded-Proto: https | X-Forwarded-Scheme: https | Forwarded: proto=https => 308"
 
 - story: A host under a wildcard with TLS is redirected too, with a finding.
   of: [bug 70 https://github.com/kubernetes/ingress-nginx/issues/6057]
   ingresses: {a: {at: "*.h.test/", tls: true}, b: {at: m.h.test/}}
   requests: |
-    m.h.test/ => 308
+    http://m.h.test/ => 308
     https://m.h.test/ => b | @certificate: a
   findings: [b Normal RedirectedToHttps]
 
@@ -52,18 +52,18 @@
   of: [bug 71 https://github.com/kubernetes/ingress-nginx/issues/737]
   ingresses: {a: {tls: true}, b: {at: h.test/b, ssl-redirect: false}, c: {at: h.test/c}, d: {at: /}}
   requests: |
-    / /c => 308
+    http://h.test/ http://h.test/c => 308
     /b https://h.test/b => b
     other.test/ => d
 
 - story: Behind a TLS-terminating load balancer, the redirect applies, with a note, until the fleet trusts the balancer.
   of: [bug 72 https://github.com/kubernetes/ingress-nginx/issues/1957]
   ingresses: {a: {force-ssl-redirect: true}}
-  requests: "/ | from 10.8.0.1 | X-Forwarded-Proto: https => 308"
+  requests: "http://h.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => 308"
   findings: [a Normal*trustedProxies]
   then:
   - fleet: &balancer {forwarded: {trustedProxies: [10.8.0.0/16]}}
-    requests: "/ | from 10.8.0.1 | X-Forwarded-Proto: https => a"
+    requests: "http://h.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => a"
     findings: [no a Normal*trustedProxies]
 
 - story: All combinations of TLS, ssl-redirect, force-ssl-redirect, forwarded scheme and trusted peers.
@@ -75,25 +75,25 @@
   each: [{}, {ssl-redirect: true}]
   requests: |
     / https://tls.test/ => b
-    tls.test/ => 308
-    tls.test/ | X-Forwarded-Proto: https => 308
-    tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: http => 308
-    / | from 10.8.0.1 | X-Forwarded-Proto: http => b
-    / tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => b
+    http://tls.test/ => 308
+    http://tls.test/ | X-Forwarded-Proto: https => 308
+    http://tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: http => 308
+    http://h.test/ | from 10.8.0.1 | X-Forwarded-Proto: http => b
+    http://h.test/ http://tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => b
   then:
   - each: [{ssl-redirect: false}]
     requests: |
       / tls.test/ => b
-      / tls.test/ | X-Forwarded-Proto: https => b
-      / tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: http => b
-      / tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => b
+      http://h.test/ http://tls.test/ | X-Forwarded-Proto: https => b
+      http://h.test/ http://tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: http => b
+      http://h.test/ http://tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => b
   - ingresses: {b: {force-ssl-redirect: true}}
     each: [{}, {ssl-redirect: true}, {ssl-redirect: false}]
     requests: |
-      / tls.test/ => 308
-      / tls.test/ | X-Forwarded-Proto: https => 308
-      / tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: http => 308
-      / tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => b
+      http://h.test/ http://tls.test/ => 308
+      http://h.test/ http://tls.test/ | X-Forwarded-Proto: https => 308
+      http://h.test/ http://tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: http => 308
+      http://h.test/ http://tls.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => b
       https://h.test/ https://tls.test/ => b
 
 - story: The root of an application is on the scheme that the client used.
@@ -101,17 +101,17 @@
   fleet: *balancer
   ingresses: {a: {app-root: /app, force-ssl-redirect: true}}
   requests: |
-    / | from 10.8.0.1 | X-Forwarded-Proto: https => 302 | location: https://h.test/app
+    http://h.test/ | from 10.8.0.1 | X-Forwarded-Proto: https => 302 | location: https://h.test/app
     https://h.test/app => a
 
 - story: A location has a port only if the client wrote one, and keeps path and query.
   of: [bug 75 https://github.com/kubernetes/ingress-nginx/issues/5222]
   ingresses: {a: {at: www.h.test/, from-to-www-redirect: true, app-root: /app}}
   requests: |
-    /x/y?z=1 => 308 | location: http://www.h.test/x/y?z=1
+    http://h.test/x/y?z=1 => 308 | location: http://www.h.test/x/y?z=1
     https://h.test/x => 308 | location: https://www.h.test/x
-    h.test:8080/x => 308 | location: http://www.h.test:8080/x
-    www.h.test/ => 302 | location: http://www.h.test/app
+    http://h.test:8080/x => 308 | location: http://www.h.test:8080/x
+    http://www.h.test/ => 302 | location: http://www.h.test/app
 
 - story: A redirect may keep the target, use a group, and hold an escape.
   of: [bug 90 https://github.com/kubernetes/ingress-nginx/issues/12709]
@@ -132,4 +132,4 @@
     a.test/x => 308 | location: https://new.test/
     b.test/x => 307 | location: https://new.test/
     c.test/ => 302 | location: /app
-    d.test/x/ => 308 | location: https://d.test/x/
+    http://d.test/x/ => 308 | location: https://d.test/x/

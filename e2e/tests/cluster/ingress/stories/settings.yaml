@@ -13,7 +13,7 @@
     half: {at: h.test/half}
     web: {at: h.test/web}
   requests: |
-    / | Proxy: x | Under_Score: x | Origin: https://x.test => a | no strict-transport-security | no access-control-allow-origin
+    http://h.test/ | Proxy: x | Under_Score: x | Origin: https://x.test => a | no strict-transport-security | no access-control-allow-origin
       | a got host: h.test | a got x-real-ip: 192.0.2.1 | a got x-forwarded-for: 192.0.2.1 | a got x-forwarded-host: h.test
       | a got x-forwarded-port: 80 | a got x-forwarded-proto: http | a got x-forwarded-scheme: http | a got x-scheme: http
       | a got x-request-id: ** | a got no proxy | a got no under_score | a got @version: HTTP/1.1 | a got no traceparent
@@ -21,10 +21,10 @@
     / | POST | body 1048576 => a
     / | POST | body 1048577 => 413
     / | POST | chunked 1048577 | tell-a: early => 413
-    b.test:80/x/ => 308 | location: https://b.test/x
+    http://b.test:80/x/ => 308 | location: https://b.test/x
     https://b.test/ | h2 => b | strict-transport-security: max-age=31536000; includeSubDomains | b got x-forwarded-port: 443
     https://unknown.test/ => 404 | @certificate: default
-    /c => c | set-cookie: INGRESSCOOKIE=*; Path=/c*HttpOnly* | no set-cookie: *Secure* | no set-cookie: *Max-Age* | no set-cookie: *SameSite*
+    http://h.test/c => c | set-cookie: INGRESSCOOKIE=*; Path=/c*HttpOnly* | no set-cookie: *Secure* | no set-cookie: *Max-Age* | no set-cookie: *SameSite*
     https://h.test/c => c | set-cookie: *; Secure*
     /d | 8 times => 6 x d, 2 x 503
     /e => 301
@@ -45,7 +45,7 @@
   secrets: {scalws/fallback: [fallback.test]}
   ingresses: {a: {tls: true}, b: {at: b.test/, proxy-body-size: 1k, allowlist-source-range: 10.9.0.0/16}}
   requests: |
-    /x => 301 | location: https://h.test:8443/x
+    http://h.test/x => 301 | location: https://h.test:8443/x
     https://h.test/ | tell-a: X-Powered-By: x => a | strict-transport-security: max-age=60 | x-by: edge | no x-powered-by | a got x-fleet: edge
     https://h.test/ | POST | body 11 => 413
     https://h.test/ | from 10.9.0.1 => 403
@@ -60,6 +60,7 @@
       https://h.test/ => a
 
 - story: The PROXY protocol is accepted only from the peers that the fleet lists.
+  tcpOnly: true
   fleet: {proxyProtocolSourceRanges: [10.8.0.0/16]}
   ingresses: {a: {}}
   requests: |

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use http::Version;
 use testkit::until;
 
 use crate::ingress::fixture::client::{Reply, Request};
@@ -18,12 +19,23 @@ pub(super) struct Clients<'a> {
     cookies: BTreeMap<usize, Vec<String>>,
     /// The outcomes of the request before.
     before: Vec<String>,
+    /// Whether to send every request over HTTP/3 that can be sent that way.
+    pub(super) prefers_http3: bool,
     pub(super) requests: usize,
+    pub(super) http3_requests: usize,
 }
 
 impl<'a> Clients<'a> {
     pub(super) fn new(fixture: &'a IngressFixture, patience: Duration) -> Clients<'a> {
-        Clients { fixture, patience, cookies: BTreeMap::new(), before: Vec::new(), requests: 0 }
+        Clients {
+            fixture,
+            patience,
+            cookies: BTreeMap::new(),
+            before: Vec::new(),
+            prefers_http3: false,
+            requests: 0,
+            http3_requests: 0,
+        }
     }
 
     pub(super) fn exchange(&mut self, line: &str) -> Result<()> {
@@ -39,12 +51,9 @@ impl<'a> Clients<'a> {
         let turns = options.iter().find_map(|option| option.strip_suffix(" times")).map_or(Ok(1), str::parse)?;
         let (mut outcomes, mut details) = (Vec::new(), Ok(()));
         for turn in 0..turns {
-            let mut request = Request::get(&if url.starts_with('/') { format!("h.test{url}") } else { url.to_owned() });
-            request.patience = self.patience;
-            for option in options {
-                self.apply(&option.replace("<n>", &turn.to_string()), turn, &mut request)?;
-            }
+            let request = self.request(url, options, turn)?;
             self.requests += 1;
+            self.http3_requests += usize::from(request.version == Version::HTTP_3);
             if let Some(pod) = expected[0].strip_prefix("waits at ") {
                 self.fixture.send_detached(request);
                 return until(self.patience, expected[0], || Ok(!self.fixture.pods.got(pod).is_empty()));
@@ -68,17 +77,41 @@ impl<'a> Clients<'a> {
         details
     }
 
+    fn request(&self, url: &str, options: &[&str], turn: usize) -> Result<Request> {
+        let url = if url.starts_with('/') { format!("h.test{url}") } else { url.to_owned() };
+        let build = |url: &str, version| -> Result<Request> {
+            let mut request = Request { version, patience: self.patience, ..Request::get(url) };
+            for option in options {
+                self.apply(&option.replace("<n>", &turn.to_string()), turn, &mut request)?;
+            }
+            Ok(request)
+        };
+
+        if self.prefers_http3 && !url.starts_with("http://") {
+            let request = build(&format!("https://{}", url.trim_start_matches("https://")), Version::HTTP_3)?;
+            if !needs_http1(&request) {
+                return Ok(request);
+            }
+        }
+        build(&url, Version::HTTP_11)
+    }
+
     fn apply(&self, option: &str, turn: usize, request: &mut Request) -> Result<()> {
         let cookies = self.cookies.get(&turn).map_or(&[][..], Vec::as_slice);
         match option.split_once(' ').unwrap_or((option, "")) {
             ("Host:", host) => request.host = host.to_owned(),
+            ("Content-Length:", bytes) => {
+                request.header("Content-Length", bytes);
+                request.is_unfinished = true;
+            }
             (name, value) if name.ends_with(':') => request.header(name.trim_end_matches(':'), value),
             (_, "times") => {}
             ("from", address) => request.from = address.parse()?,
             ("sni", name) => request.sni = Some(name.to_owned()),
             ("no", "sni") => request.sni = Some("10.0.0.1".to_owned()),
             ("as", name) => request.certificate = Some(name.to_owned()),
-            ("h2", "") => request.h2 = true,
+            ("h2", "") if request.version == Version::HTTP_3 => {}
+            ("h2", "") => request.version = Version::HTTP_2,
             ("target", target) => request.target = target.to_owned(),
             ("PROXY", _) => request.preface = format!("{option}\r\n"),
             ("user", pair) => request.header("Authorization", format!("Basic {}", BASE64_STANDARD.encode(pair))),
@@ -87,6 +120,10 @@ impl<'a> Clients<'a> {
             ("body", bytes) => {
                 request.header("Content-Length", bytes);
                 request.body = vec![b'x'; bytes.parse()?].into();
+            }
+            (how @ ("chunked" | "unfinished"), bytes) if request.version == Version::HTTP_3 => {
+                request.body = vec![b'x'; bytes.parse()?].into();
+                request.is_unfinished = how == "unfinished";
             }
             (how @ ("chunked" | "unfinished"), bytes) => {
                 let (bytes, end) = (bytes.parse()?, if how == "chunked" { "0\r\n\r\n" } else { "" });
@@ -137,6 +174,13 @@ impl<'a> Clients<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a request has a `Connection` header, or a target that the HTTP/3 client would not send verbatim.
+fn needs_http1(request: &Request) -> bool {
+    let Ok(head) = request.head() else { return true };
+    let is_verbatim = head.uri().path_and_query().is_some_and(|target| target.as_str() == request.target);
+    !is_verbatim || head.headers().contains_key("connection")
 }
 
 fn matches_outcomes(expected: &str, outcomes: &[String], before: &[String]) -> bool {

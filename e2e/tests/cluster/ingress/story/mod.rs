@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use http::Version;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use translate::annotations::{Treatment, entries};
@@ -25,12 +26,15 @@ const UNSEEN: [&str; 2] = ["proxy-http-version", "proxy-buffering"];
 const CONTROLLERS: usize = 2;
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Written {
     story: String,
     #[serde(default)]
     of: Vec<String>,
     #[serde(default)]
     then: Vec<Step>,
+    #[serde(default)]
+    tcp_only: bool,
     /// Unknown keys are refused when this is read as a step.
     #[serde(flatten)]
     first: Map<String, Value>,
@@ -42,6 +46,8 @@ struct Story {
     /// Such as `bug 22 URL` and `seed 5`.
     of: Vec<String>,
     steps: Vec<Step>,
+    /// Whether the story is about a feature that HTTP/3 lacks.
+    tcp_only: bool,
 }
 
 impl Story {
@@ -62,11 +68,11 @@ fn stories() -> Result<Vec<Story>> {
     for path in files.iter().filter(|path| !path.ends_with("README.md")) {
         let file = path.file_name().unwrap_or_default().display().to_string();
         let all: Vec<Written> = serde_saphyr::from_str(&std::fs::read_to_string(path)?).context(file.clone())?;
-        for Written { story, of, then, first } in all {
+        for Written { story, of, then, tcp_only, first } in all {
             let numbers: String = of.iter().map(|one| format!("{}: ", number(one))).collect();
             let title = format!("{file}: {numbers}{story}");
             let first = serde_json::from_value(Value::Object(first)).context(title.clone())?;
-            stories.push(Story { title, of, steps: [first].into_iter().chain(then).collect() });
+            stories.push(Story { title, of, steps: [first].into_iter().chain(then).collect(), tcp_only });
         }
     }
     Ok(stories)
@@ -77,31 +83,35 @@ fn number(of: &str) -> &str {
 }
 
 /// Runs stories in order against one controller. It moves this thread into a network namespace.
-fn run(stories: &[Story]) -> Result<()> {
+fn run(stories: &[Story], version: Version) -> Result<()> {
     ensure!(!stories.is_empty(), "there is no story to run");
     let Some(fixture) = IngressFixture::start("the stories of Ingresses")? else { return Ok(()) };
 
     let mut failed = Vec::new();
     let mut requests = 0;
+    let mut http3_requests = 0;
     for story in stories {
         let mut runner = Runner::new(&fixture, None);
+        runner.clients.prefers_http3 = version == Version::HTTP_3 && !story.tcp_only;
         if let Err(error) = runner.run(&story.steps) {
             runner.faults.push(format!("{error:#}"));
         }
         requests += runner.clients.requests;
+        http3_requests += runner.clients.http3_requests;
         if !runner.faults.is_empty() {
             failed.push(format!("{}\n    {}", story.title, runner.faults.join("\n    ")));
         }
     }
 
-    eprintln!("{} of {} stories passed, with {requests} requests", stories.len() - failed.len(), stories.len());
+    let passed = stories.len() - failed.len();
+    eprintln!("{passed} of {} stories passed, with {requests} requests, {http3_requests} over HTTP/3", stories.len());
     ensure!(failed.is_empty(), "failed stories (select one with SCALWS_STORY=TEXT):\n{}", failed.join("\n"));
     ensure!(!fixture.up.logs().contains("restarted "), "a process died:\n{}", fixture.up.logs());
     Ok(())
 }
 
-#[test]
-fn every_story_passes() -> Result<()> {
+/// Runs the stories that `SCALWS_STORY` selects, or else those that are not large.
+fn run_selected(version: Version) -> Result<()> {
     let mut stories = stories()?;
     let wanted = std::env::var("SCALWS_STORY").unwrap_or_default();
     stories.retain(|story| if wanted.is_empty() { !story.is_large() } else { story.title.contains(&wanted) });
@@ -109,11 +119,21 @@ fn every_story_passes() -> Result<()> {
 
     let errors: Vec<_> = std::thread::scope(|scope| {
         let parts = stories.chunks(stories.len().div_ceil(CONTROLLERS));
-        let threads: Vec<_> = parts.map(|part| scope.spawn(|| run(part))).collect();
+        let threads: Vec<_> = parts.map(|part| scope.spawn(|| run(part, version))).collect();
         threads.into_iter().filter_map(|thread| thread.join().unwrap().err()).collect()
     });
     ensure!(errors.is_empty(), "{}", errors.iter().map(|error| format!("{error:#}\n")).collect::<String>());
     Ok(())
+}
+
+#[test]
+fn every_story_passes() -> Result<()> {
+    run_selected(Version::HTTP_11)
+}
+
+#[test]
+fn every_story_passes_over_http3() -> Result<()> {
+    run_selected(Version::HTTP_3)
 }
 
 #[test]
@@ -144,7 +164,7 @@ mod nightly {
         fn every_large_story_passes() -> Result<()> {
             let mut stories = stories()?;
             stories.retain(Story::is_large);
-            run(&stories)
+            run(&stories, Version::HTTP_11)
         }
     }
 

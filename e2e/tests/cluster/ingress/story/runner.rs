@@ -77,6 +77,9 @@ impl<'a> Runner<'a> {
         // Reset the counters and last good versions of the previous story.
         self.fixture.serve(&[])?;
         let mut state = Manifests::new();
+        if self.clients.prefers_http3 {
+            state = state.with(&json!({"fleet": {"tls": {"http3": true}}}));
+        }
         for (step, number) in steps.iter().zip(1..) {
             state = state.with(&step.change());
             if step.each.is_empty() {
@@ -98,7 +101,7 @@ impl<'a> Runner<'a> {
             return Ok(());
         }
         let objects = state.objects(self.fixture, self.without)?;
-        if self.without.is_none() && !step.refuses() {
+        if self.without.is_none() && !step.refuses() && !self.clients.prefers_http3 {
             record(&objects)?;
         }
         self.fixture.serve(&objects)?;
