@@ -1,6 +1,7 @@
 //! This backend for test pods echoes requests on port 8080 as `$SERVICE` and `$POD`, and drains on SIGTERM.
 //!
 //! It can also stand in for an authentication service: a request with `Cookie: denied-by=$SERVICE` gets 401.
+//! `/bytes/N` returns N bytes instead of the echo.
 //! With `$FAULT`, it misbehaves as [`Fault`] describes.
 
 mod fault;
@@ -65,6 +66,10 @@ async fn serve(stream: TcpStream, endpoint: Endpoint, fault: Fault) {
         async move {
             if let Some(response) = fault.respond(&request).await {
                 return Ok(response);
+            }
+
+            if let Some(Ok(size)) = request.uri().path().strip_prefix("/bytes/").map(str::parse) {
+                return Ok(http::Response::new(vec![b'x'; size].into()));
             }
 
             let is_denied = is_denied(request.headers(), &endpoint);
