@@ -137,7 +137,8 @@ impl Budget {
         self.metrics.used(Resource::Memory) <= self.limits.total.bytes / 4
     }
 
-    fn is_scarce(&self) -> bool {
+    /// Returns whether more than half of the memory is in use.
+    pub(crate) fn is_scarce(&self) -> bool {
         self.metrics.used(Resource::Memory) > self.limits.total.bytes / 2
     }
 
@@ -190,8 +191,8 @@ impl Budget {
     }
 
     /// Charges a new QUIC connection. It counts for no client until its address is validated.
-    pub(crate) fn accept_quic(self: &Arc<Self>) -> Charge {
-        Charge::new(self, Cost::QUIC_CONNECTION, Activity::Idle, None)
+    pub(crate) fn accept_quic(self: &Arc<Self>, validated_client: Option<IpAddr>) -> Charge {
+        Charge::new(self, Cost::QUIC_CONNECTION, Activity::Idle, validated_client.map(client_key))
     }
 
     /// Charges something that is not evicted until its owner changes its activity.

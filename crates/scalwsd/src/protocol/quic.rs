@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use quinn_proto::{Connection, Dir, Event, ReadError, StreamEvent, StreamId, VarInt, WriteError};
+use quinn_proto::{Chunk, Connection, Dir, Event, ReadError, StreamEvent, StreamId, VarInt, WriteError};
 
 use super::http3::Code;
 
@@ -32,6 +32,15 @@ pub(crate) struct State {
     pub(crate) incomplete_requests: u64,
     readers: HashMap<StreamId, Waker>,
     writers: HashMap<StreamId, Waker>,
+    /// The stream that was the first to be woken when there was last room to write.
+    first_writer: Option<StreamId>,
+}
+
+/// Whether a read may return data that follows a gap. All reads of a stream must use the same order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    Sequential,
+    Any,
 }
 
 /// The receiving side of a stream. Dropping it asks the peer to stop sending.
@@ -70,6 +79,7 @@ impl SharedConnection {
             incomplete_requests: 0,
             readers: HashMap::new(),
             writers: HashMap::new(),
+            first_writer: None,
         })))
     }
 
@@ -110,10 +120,11 @@ impl SharedConnection {
 impl State {
     /// Wakes the streams that can continue.
     pub(crate) fn dispatch_events(&mut self) {
+        let mut writable = Vec::new();
         while let Some(event) = self.connection.poll() {
             match event {
                 Event::Stream(StreamEvent::Readable { id }) => wake(&mut self.readers, id),
-                Event::Stream(StreamEvent::Writable { id }) => wake(&mut self.writers, id),
+                Event::Stream(StreamEvent::Writable { id }) => writable.push(id),
                 Event::Stream(StreamEvent::Stopped { id, error_code }) => {
                     // RFC 9000 section 3.5 requires this also after the last byte has been written.
                     let _closed = self.connection.send_stream(id).reset(error_code);
@@ -122,6 +133,18 @@ impl State {
                 Event::ConnectionLost { reason } => tracing::debug!(%reason, "QUIC connection closed"),
                 _ => {}
             }
+        }
+        self.wake_writers(writable);
+    }
+
+    /// The first stream may use up the window of the connection, so the streams take turns at being first.
+    fn wake_writers(&mut self, mut writable: Vec<StreamId>) {
+        writable.sort_unstable_by_key(|id| (Some(*id) <= self.first_writer, *id));
+        if let Some(first) = writable.first() {
+            self.first_writer = Some(*first);
+        }
+        for id in writable {
+            wake(&mut self.writers, id);
         }
     }
 }
@@ -141,10 +164,10 @@ impl RecvStream {
     }
 
     /// Returns the next bytes, or `None` at the end. They keep their whole datagram alive, so copy what must last.
-    pub(crate) fn poll_chunk(&mut self, cx: &Context<'_>) -> Poll<Result<Option<Bytes>, StreamClosed>> {
+    pub(crate) fn poll_read(&mut self, cx: &Context<'_>, order: Order) -> Poll<Result<Option<Chunk>, StreamClosed>> {
         let state = &mut *self.shared.lock();
         let mut stream = state.connection.recv_stream(self.id);
-        let Ok(mut chunks) = stream.read(true) else { return Poll::Ready(Err(StreamClosed)) };
+        let Ok(mut chunks) = stream.read(order == Order::Sequential) else { return Poll::Ready(Err(StreamClosed)) };
         let next = chunks.next(usize::MAX);
         if chunks.finalize().should_transmit() {
             state.driver.wake_by_ref();
@@ -153,7 +176,7 @@ impl RecvStream {
         match next {
             Ok(Some(chunk)) => {
                 state.unread_bytes = state.unread_bytes.saturating_sub(chunk.bytes.len() as u64);
-                Poll::Ready(Ok(Some(chunk.bytes)))
+                Poll::Ready(Ok(Some(chunk)))
             }
             Ok(None) => Poll::Ready(Ok(None)),
             Err(ReadError::Blocked) if !state.connection.is_closed() => {

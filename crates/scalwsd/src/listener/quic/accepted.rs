@@ -10,7 +10,7 @@ use super::connection;
 use super::handshake::{self, Established, ListenerContext};
 use super::request::ConnectionContext;
 use super::settings::ConnectionKey;
-use super::transport::{Datagram, Inbox};
+use super::transport::{Datagram, Ending, Inbox};
 use crate::budget::Charge;
 use crate::handler::Handler;
 use crate::listener::handshake::TIMEOUT;
@@ -35,7 +35,7 @@ pub(super) struct Accepted {
 }
 
 /// Performs the handshake and serves the connection.
-pub(super) async fn serve(accepted: Box<Accepted>) {
+pub(super) async fn serve(accepted: Box<Accepted>) -> Ending {
     let Accepted { listener, accepted_by, key, first, inbox, charge, unvalidated, stop, terminating } = *accepted;
     let proxy = &listener.proxy;
     let client = first.remote;
@@ -49,18 +49,22 @@ pub(super) async fn serve(accepted: Box<Accepted>) {
 
     let deadline = Instant::now() + TIMEOUT;
     let handshake = Box::pin(timeout_at(deadline, handshake::perform(&listener, key, first, inbox, &limits, &charge)));
-    let Some(handshake) = charge.unless_evicted(handshake).await else { return keep_until(unvalidated, deadline) };
+    let Some(handshake) = charge.unless_evicted(handshake).await else {
+        keep_until(unvalidated, deadline);
+        return Ending::Silent;
+    };
     let Established { transport, inbox, server_name, client_auth, memory: _memory } = match handshake {
         Ok(Ok(established)) => established,
         Ok(Err(error)) => {
             proxy.metrics().handshakes_failed.inc();
             tracing::debug!(%error, %client, "TLS handshake failed");
-            return keep_until(unvalidated, deadline);
+            keep_until(unvalidated, deadline);
+            return Ending::Announced;
         }
         Err(_) => {
             proxy.metrics().handshakes_failed.inc();
             tracing::debug!(%client, "TLS handshake timed out");
-            return;
+            return Ending::Silent;
         }
     };
     drop(unvalidated);
@@ -81,7 +85,7 @@ pub(super) async fn serve(accepted: Box<Accepted>) {
     let handler = Handler { proxy: Arc::clone(proxy), accepted_by, draining: stop };
     let context =
         ConnectionContext { handler: &handler, peer: &peer, charge: &charge, limits, keeps_alive: true.into() };
-    connection::serve(transport, inbox, &listener.socket, &terminating, &context).await;
+    connection::serve(transport, inbox, &listener.socket, &terminating, &context).await
 }
 
 /// Keeps the permit of a failed handshake, so that spoofed addresses cannot start handshakes faster by failing them.

@@ -4,7 +4,7 @@ use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::future::Either;
@@ -18,7 +18,7 @@ use super::control::{self, ControlStream};
 use super::request::{self, ConnectionContext, Outcome};
 use super::settings::SEND_WINDOW_MIN;
 use super::socket::Socket;
-use super::transport::{Inbox, Transport};
+use super::transport::{Ending, Inbox, Transport};
 use crate::budget::{Overload, Reservation};
 use crate::clock;
 use crate::listener::boxed_future::box_in_place;
@@ -35,8 +35,8 @@ const SCARCE_SEND_WINDOW_MAX: u64 = 192 << 10;
 /// A client may abandon this many requests, and more for each one that is served.
 const ABANDONED_MAX: u32 = 1_000;
 const ABANDONED_PER_SERVED: u32 = 4;
-/// The estimate of unread data also grows with the overhead of packets. A new connection ends that charge.
-const UNEXPLAINED_BYTES_MAX: u64 = 1 << 20;
+/// Unless memory is plentiful, a connection whose empty queues may take more than this is replaced by a new one.
+const RETAINED_BYTES_MAX: u64 = 1 << 20;
 
 /// Serves until the connection closes or is evicted. It shuts down gracefully when the proxy is `terminating`.
 pub(super) async fn serve(
@@ -45,10 +45,10 @@ pub(super) async fn serve(
     socket: &Arc<Socket>,
     terminating: &watch::Receiver<bool>,
     context: &ConnectionContext<'_>,
-) {
+) -> Ending {
     let Some(control) = ControlStream::open(&transport.shared, context.limits.head_bytes) else {
         transport.shared.close(Code::ClosedCriticalStream, "the client allows no control stream");
-        return transport.poll_send(&mut Context::from_waker(Waker::noop()), socket);
+        return transport.send_close(socket);
     };
     let timer = pin!(sleep(context.limits.keep_alive_timeout()));
     let mut server = Server::new(context, control, timer);
@@ -70,19 +70,24 @@ pub(super) async fn serve(
 
     poll_fn(|cx| {
         transport.poll_receive(cx, &mut inbox);
-        server.update_memory(&transport);
+        server.resize_send_window(&transport);
 
         while let Some(stream) = transport.shared.accept(Dir::Uni) {
-            unidirectional.push(control::read(stream, &decoder));
+            unidirectional.push(control::read(stream, &decoder, context.charge));
         }
         while let Poll::Ready(Some(())) = unidirectional.poll_next_unpin(cx) {}
 
+        let mut new_requests = 0;
         while let Some(stream) = server.accept(&transport) {
+            new_requests += 1;
             requests.push(Either::Right(box_in_place(|| request::serve(stream, context))));
         }
         while let Poll::Ready(Some(outcome)) = requests.poll_next_unpin(cx) {
             server.count(outcome, &transport);
         }
+
+        server.update_memory(&mut transport, new_requests);
+        transport.announce_free_streams();
 
         // The placeholder is not a request.
         server.update_activity(requests.len() - 1, &transport);
@@ -95,11 +100,15 @@ pub(super) async fn serve(
         }
         server.poll_close(cx, &transport);
 
-        transport.poll_send(cx, socket);
-        // A packet that arrives after this gets a stateless reset, so the closing state needs no memory.
+        if !transport.is_closed() {
+            transport.poll_send(cx, socket);
+        }
         if transport.is_closed() { Poll::Ready(()) } else { Poll::Pending }
     })
     .await;
+
+    // The listener handles the packets that arrive after this, so the closing state needs no task.
+    transport.send_close(socket)
 }
 
 /// The state of a connection, apart from its transport and its streams.
@@ -152,10 +161,17 @@ impl<'a> Server<'a> {
         }
     }
 
-    /// Charges for unread data, and lets the streams queue what the network will take within two round trips.
-    fn update_memory(&mut self, transport: &Transport) {
-        self.memory.resize(transport.buffered_bytes());
+    fn update_memory(&mut self, transport: &mut Transport, new_requests: u64) {
+        self.memory.resize(transport.buffered_bytes(new_requests));
 
+        let budget = &self.context.handler.proxy.budget;
+        if transport.memory.retained_bytes() > RETAINED_BYTES_MAX && !budget.is_plentiful() {
+            self.context.peer.request_shutdown();
+        }
+    }
+
+    /// Lets the streams queue what the network will take within two round trips.
+    fn resize_send_window(&self, transport: &Transport) {
         let is_plentiful = self.context.handler.proxy.budget.is_plentiful();
         let max = if is_plentiful { SEND_WINDOW_MAX } else { SCARCE_SEND_WINDOW_MAX };
         let mut state = transport.shared.lock();
@@ -169,14 +185,8 @@ impl<'a> Server<'a> {
         let ConnectionContext { peer, charge, keeps_alive, .. } = self.context;
         let keeps_alive = keeps_alive.load(Ordering::Relaxed);
 
-        let mut state = transport.shared.lock();
         // The control stream is always open.
-        let is_acknowledged = state.connection.streams().send_streams() <= 1;
-        let has_unexplained_data = state.incomplete_requests == 0 && state.unread_bytes > UNEXPLAINED_BYTES_MAX;
-        drop(state);
-        if has_unexplained_data {
-            peer.request_shutdown();
-        }
+        let is_acknowledged = transport.shared.lock().connection.streams().send_streams() <= 1;
 
         if self.activity == Activity::Serving && open_requests == 0 {
             self.activity = Activity::Flushing;

@@ -23,12 +23,15 @@ use crate::budget::{self, Charge, Cost, Reservation, TlsRole};
 use crate::handler::Proxy;
 use crate::listener::handshake::sample_failure;
 use crate::listener::tls_lookup::{self, Answer};
+use crate::protocol::http3::Code;
 use crate::tls::Server;
 use crate::tls::certificate::Candidates;
 use crate::tls::client_auth::{ClientAuth, PresentedChain};
 
 /// A ClientHello takes one to three datagrams, and a client repeats those that are not acknowledged.
 const HELLO_DATAGRAMS_MAX: usize = 32;
+/// Twice the largest chain that rustls accepts. Anybody can send more, from an address that counts for no client.
+const RECEIVED_BYTES_MAX: u64 = 128 << 10;
 
 /// What the connections of a listener share.
 pub(super) struct ListenerContext {
@@ -179,6 +182,9 @@ async fn complete(
             return Poll::Ready(Ok(()));
         }
 
+        if transport.received_bytes > RECEIVED_BYTES_MAX {
+            transport.shared.close(Code::ExcessiveLoad, "the handshake is too long");
+        }
         transport.poll_send(cx, &socket);
         memory.resize(handshake_bytes(&transport));
         if transport.is_closed() {

@@ -7,8 +7,11 @@ mod accepted;
 mod connection;
 mod control;
 mod handshake;
+mod memory;
+mod recently_closed;
 mod request;
 mod reset_key;
+mod sent_packets;
 mod settings;
 mod socket;
 mod transport;
@@ -33,12 +36,16 @@ use crate::budget::Reservation;
 use crate::handler::Proxy;
 use accepted::Accepted;
 use handshake::ListenerContext;
-use settings::{ConnectionKey, Settings};
+use recently_closed::RecentlyClosed;
+use settings::{ConnectionKey, DATAGRAM_BYTES_MAX, Settings};
 use socket::{Batch, Socket};
-use transport::Datagram;
+use transport::{Datagram, Ending};
 
 /// Beyond this many handshakes from addresses that may be spoofed, a client must first answer a Retry packet.
 const UNVALIDATED_HANDSHAKES_MAX: usize = 64;
+/// Lower ports are those of other services, which could answer a reset to a spoofed packet without end. A send to port
+/// 0 would also make `quinn_udp` give up segmentation offload.
+const CLIENT_PORT_MIN: u16 = 1_024;
 /// The datagrams that may wait for one connection. Further ones are dropped.
 const INBOX_DATAGRAMS: usize = 2_048;
 /// What a waiting datagram takes beside its data.
@@ -56,9 +63,10 @@ pub(super) struct QuicListener {
     /// Sends Retry packets, version negotiations and stateless resets.
     stateless: Endpoint,
     connections: HashMap<ConnectionKey, Recipient>,
+    recently_closed: RecentlyClosed,
     /// Has at most one entry for each connection.
-    ended: mpsc::UnboundedReceiver<ConnectionKey>,
-    on_end: mpsc::UnboundedSender<ConnectionKey>,
+    ended: mpsc::UnboundedReceiver<(ConnectionKey, Ending)>,
+    on_end: mpsc::UnboundedSender<(ConnectionKey, Ending)>,
     unvalidated: Arc<Semaphore>,
     stop: watch::Receiver<bool>,
     terminating: watch::Sender<bool>,
@@ -73,11 +81,21 @@ struct Recipient {
 }
 
 /// Removes a connection from the listener when its task ends, even by a panic.
-struct Registration(ConnectionKey, mpsc::UnboundedSender<ConnectionKey>);
+struct Registration {
+    key: ConnectionKey,
+    ending: Ending,
+    on_end: mpsc::UnboundedSender<(ConnectionKey, Ending)>,
+}
+
+impl Registration {
+    fn end(mut self, ending: Ending) {
+        self.ending = ending;
+    }
+}
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let _listener_has_ended = self.1.send(self.0);
+        let _listener_has_ended = self.on_end.send((self.key, self.ending));
     }
 }
 
@@ -97,6 +115,7 @@ impl QuicListener {
             stateless: settings.stateless_endpoint(),
             context: Arc::new(ListenerContext { proxy, name, socket, settings }),
             connections: HashMap::new(),
+            recently_closed: RecentlyClosed::default(),
             ended,
             on_end,
             unvalidated: Arc::new(Semaphore::new(UNVALIDATED_HANDSHAKES_MAX)),
@@ -125,7 +144,7 @@ impl QuicListener {
                 biased;
                 () = &mut stopping, if !is_stopped => is_stopped = true,
                 () = &mut drain_timeout, if is_stopped => return,
-                Some(key) = self.ended.recv() => drop(self.connections.remove(&key)),
+                Some((key, ending)) = self.ended.recv() => self.remove(key, ending),
                 _ = checks.tick(), if !self.connections.is_empty() => self.check_terminating(),
                 received = context.socket.receive(&mut batch) => {
                     if let Err(error) = received {
@@ -138,6 +157,13 @@ impl QuicListener {
         }
     }
 
+    fn remove(&mut self, key: ConnectionKey, ending: Ending) {
+        self.connections.remove(&key);
+        if ending == Ending::Announced {
+            self.recently_closed.insert(key);
+        }
+    }
+
     fn check_terminating(&self) {
         if !*self.terminating.borrow() && self.context.proxy.is_terminating() {
             self.terminating.send_replace(true);
@@ -147,24 +173,38 @@ impl QuicListener {
     /// Passes on the datagrams of a batch. `work` counts those since other tasks last had a turn.
     async fn dispatch(&mut self, batch: &Batch, work: &mut usize) {
         for (meta, data) in batch.datagrams() {
-            let Some(key) = ConnectionKey::of(data) else { continue };
-            if let Some(recipient) = self.connections.get(&key) {
-                recipient.pass(meta, data);
-                *work += 1;
-            } else {
-                self.handle_unknown(key, Datagram::new(meta, data));
-                *work += STATELESS_COST;
-            }
-
+            *work += self.handle(meta, data);
             if *work >= DATAGRAMS_PER_TURN {
                 *work = 0;
                 tokio::task::yield_now().await;
             }
         }
+        // A batch may have only empty datagrams.
+        tokio::task::coop::consume_budget().await;
+    }
+
+    /// Handles one datagram, and returns what that counts as.
+    fn handle(&mut self, meta: &RecvMeta, data: &[u8]) -> usize {
+        // An unread frame keeps its whole datagram alive, so a larger one would take more memory than is charged.
+        if meta.addr.port() < CLIENT_PORT_MIN || data.len() > usize::from(DATAGRAM_BYTES_MAX) {
+            return 1;
+        }
+        let Some(key) = ConnectionKey::of(data) else { return 1 };
+
+        let Some(recipient) = self.connections.get(&key) else {
+            self.handle_unknown(key, Datagram::new(meta, data));
+            return STATELESS_COST;
+        };
+        recipient.pass(meta, data);
+        1
     }
 
     /// Answers a datagram that belongs to no connection, or starts one.
     fn handle_unknown(&mut self, key: ConnectionKey, datagram: Datagram) {
+        if self.recently_closed.contains(key) {
+            return;
+        }
+
         let mut buffer = Vec::new();
         let response = match datagram.clone().deliver(&mut self.stateless, Instant::now(), &mut buffer) {
             Some(DatagramEvent::NewConnection(incoming)) => self.admit(incoming, key, datagram, &mut buffer),
@@ -192,10 +232,11 @@ impl QuicListener {
 
         let mut unvalidated = None;
         if !incoming.remote_address_validated() {
-            let Ok(permit) = Arc::clone(&self.unvalidated).try_acquire_owned() else {
+            unvalidated = Arc::clone(&self.unvalidated).try_acquire_owned().ok();
+            // A handshake that counts for no client is the first to be evicted, so a full budget would admit none.
+            if unvalidated.is_none() || self.context.proxy.budget.is_scarce() {
                 return self.stateless.retry(incoming, buffer).ok();
-            };
-            unvalidated = Some(permit);
+            }
         }
 
         // The connection's own endpoint reads the datagram again.
@@ -211,13 +252,10 @@ impl QuicListener {
         let Some(accepted_by) = proxy.snapshot.load().listeners.get(&self.context.name).cloned() else { return };
 
         let client = first.remote.ip();
-        let charge = proxy.budget.accept_quic();
-        if unvalidated.is_none() {
-            charge.set_client(client);
-        }
+        let charge = proxy.budget.accept_quic(unvalidated.is_none().then_some(client));
         let (sender, inbox) = mpsc::channel(INBOX_DATAGRAMS);
         self.connections.insert(key, Recipient { client, inbox: sender, memory: charge.reserve(0) });
-        let registration = Registration(key, self.on_end.clone());
+        let registration = Registration { key, ending: Ending::Silent, on_end: self.on_end.clone() };
 
         let spawner = charge.spawner();
         let listener = Arc::clone(&self.context);
@@ -226,8 +264,8 @@ impl QuicListener {
         let accepted =
             Box::new(Accepted { listener, accepted_by, key, first, inbox, charge, unvalidated, stop, terminating });
         spawner.spawn(async move {
-            let _registration = registration;
-            accepted::serve(accepted).await;
+            let ending = accepted::serve(accepted).await;
+            registration.end(ending);
         });
     }
 }

@@ -10,6 +10,7 @@ use quinn_proto::crypto::rustls::QuicServerConfig;
 use quinn_proto::{ConnectionId, ConnectionIdGenerator, Endpoint, EndpointConfig, ServerConfig, TransportConfig};
 use rustls::server::ResolvesServerCert;
 
+use super::sent_packets::SentPackets;
 use crate::protocol::http2::MAX_STREAMS;
 use crate::tls::certificate::Candidates;
 
@@ -17,6 +18,8 @@ use crate::tls::certificate::Candidates;
 pub(super) const STREAM_WINDOW: u32 = 1 << 20;
 /// The unacknowledged bytes of a connection that has sent little so far.
 pub(super) const SEND_WINDOW_MIN: u64 = 64 << 10;
+/// The largest UDP payload that clients are told to send. quinn does not enforce it.
+pub(super) const DATAGRAM_BYTES_MAX: u16 = 1_472;
 /// The control stream, two for QPACK, and some of unknown types (RFC 9114 section 6.2).
 const UNIDIRECTIONAL_STREAMS: u32 = 8;
 /// Handshake data that may wait for an earlier packet.
@@ -80,6 +83,7 @@ impl Settings {
     pub(super) fn new(reset_key: hmac::Key, can_probe_mtu: bool) -> io::Result<Settings> {
         let mut endpoint = EndpointConfig::new(Arc::new(reset_key));
         endpoint.supported_versions(vec![QUIC_VERSION_1]);
+        endpoint.max_udp_payload_size(DATAGRAM_BYTES_MAX).map_err(io::Error::other)?;
         // After a crash, all clients need a reset at once. It is smaller than the packet that it answers.
         endpoint.min_reset_interval(Duration::ZERO);
         // Load balancers recognize QUIC by this bit.
@@ -145,6 +149,7 @@ fn transport(limits: &ClientLimits) -> TransportConfig {
         .send_window(SEND_WINDOW_MIN)
         .crypto_buffer_size(REORDERED_HANDSHAKE_BYTES)
         .max_idle_timeout((limits.keep_alive_timeout() + IDLE_MARGIN).try_into().ok())
+        .congestion_controller_factory(Arc::new(SentPackets::default()))
         .datagram_receive_buffer_size(None)
         .datagram_send_buffer_size(0);
     transport

@@ -14,10 +14,11 @@ use quinn_udp::RecvMeta;
 use tokio::sync::mpsc;
 use tokio::time::{Sleep, sleep};
 
-use super::settings::{PACKET_OVERHEAD_MIN, STREAM_WINDOW};
+use super::memory::MemoryEstimate;
 use super::socket::Socket;
 use crate::budget::Reservation;
 use crate::clock;
+use crate::protocol::http2::MAX_STREAMS;
 use crate::protocol::http3::Code;
 use crate::protocol::quic::{SharedConnection, State};
 
@@ -60,11 +61,21 @@ pub(super) struct Transport {
     pub(super) shared: SharedConnection,
     /// The bytes of all datagrams so far.
     pub(super) received_bytes: u64,
+    pub(super) memory: MemoryEstimate,
     endpoint: Endpoint,
     handle: ConnectionHandle,
     timer: Pin<Box<Sleep>>,
     /// Packets for which the socket had no room.
     unsent: Option<(Transmit, Vec<u8>)>,
+}
+
+/// Whether the client has been told that its connection has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// A CONNECTION_CLOSE has been sent.
+    Announced,
+    /// The client needs a stateless reset.
+    Silent,
 }
 
 /// A connection that has failed at its first datagram.
@@ -94,9 +105,10 @@ impl Transport {
 
         match endpoint.accept(incoming, now, &mut buffer, None) {
             Ok((handle, connection)) => {
+                let memory = MemoryEstimate::new(&connection);
                 let shared = SharedConnection::new(connection);
                 let timer = Box::pin(sleep(Duration::ZERO));
-                Ok(Box::new(Transport { shared, received_bytes, endpoint, handle, timer, unsent: None }))
+                Ok(Box::new(Transport { shared, received_bytes, memory, endpoint, handle, timer, unsent: None }))
             }
             Err(failure) => {
                 let response = failure.response.map(|transmit| (transmit, buffer));
@@ -120,14 +132,20 @@ impl Transport {
             Some(DatagramEvent::Response(_)) | None => return,
         };
 
-        // quinn does not tell how much it has buffered, which includes data after a gap that no read can see.
         let mut state = self.shared.lock();
-        let frames_before = data_frames(&state);
-        let is_established = !state.connection.is_handshaking();
-        state.connection.handle_event(event);
-        if is_established && data_frames(&state) > frames_before {
-            state.unread_bytes += length.saturating_sub(PACKET_OVERHEAD_MIN) as u64;
+        self.memory.handle_event(&mut state, event, length);
+
+        // Now, because each tiny frame can add an event, and the queues of events never shrink.
+        Self::dispatch_events(&mut self.endpoint, self.handle, &mut state);
+    }
+
+    fn dispatch_events(endpoint: &mut Endpoint, handle: ConnectionHandle, state: &mut State) {
+        while let Some(event) = state.connection.poll_endpoint_events() {
+            if let Some(reply) = endpoint.handle_event(handle, event) {
+                state.connection.handle_event(reply);
+            }
         }
+        state.dispatch_events();
     }
 
     /// Processes the datagrams that have arrived and the timers that have expired, and wakes the streams concerned.
@@ -143,13 +161,8 @@ impl Transport {
         state.driver.clone_from(cx.waker());
         if state.connection.poll_timeout().is_some_and(|deadline| deadline <= now) {
             state.connection.handle_timeout(now);
+            Self::dispatch_events(&mut self.endpoint, self.handle, &mut state);
         }
-        while let Some(event) = state.connection.poll_endpoint_events() {
-            if let Some(reply) = self.endpoint.handle_event(self.handle, event) {
-                state.connection.handle_event(reply);
-            }
-        }
-        state.dispatch_events();
     }
 
     /// Sends what the connection has queued, and arranges to be woken for its next timer.
@@ -168,6 +181,16 @@ impl Transport {
         if clock::has_expired(self.timer.as_mut(), cx) {
             cx.waker().wake_by_ref();
         }
+    }
+
+    /// Sends the last packet of a closed connection. quinn withholds it if stream data waits for the congestion window.
+    pub(super) fn send_close(&self, socket: &Socket) -> Ending {
+        let mut buffer = Vec::new();
+        let transmit = self.shared.lock().connection.poll_transmit(Instant::now(), 1, &mut buffer);
+        let Some(transmit) = transmit else { return Ending::Silent };
+
+        let is_sent = socket.try_send(&transmit, &buffer);
+        if is_sent { Ending::Announced } else { Ending::Silent }
     }
 
     /// Returns `false` if the socket has no room.
@@ -197,13 +220,22 @@ impl Transport {
         })
     }
 
-    /// Returns an upper bound of the memory that unread data and unsent packets take.
-    pub(super) fn buffered_bytes(&self) -> u64 {
-        let mut state = self.shared.lock();
-        // One more window stands for TLS messages.
-        let windows = state.incomplete_requests + state.connection.streams().remote_open_streams(Dir::Uni) + 1;
-        state.unread_bytes = state.unread_bytes.min(windows * u64::from(STREAM_WINDOW));
-        state.unread_bytes + self.unsent.as_ref().map_or(0, |(_, buffer)| buffer.len() as u64)
+    /// Returns the memory of the buffers. Call this after `new_requests` have been accepted and all streams polled.
+    pub(super) fn buffered_bytes(&mut self, new_requests: u64) -> u64 {
+        let unsent = self.unsent.as_ref().map_or(0, |(_, buffer)| buffer.len() as u64);
+        self.memory.update(&mut self.shared.lock(), new_requests) + unsent
+    }
+
+    /// Tells a client that is near its stream limit of every stream that has become free.
+    ///
+    /// quinn waits until more than an eighth of the limit is free, which long requests may prevent for good.
+    pub(super) fn announce_free_streams(&self) {
+        let connection = &mut self.shared.lock().connection;
+        if connection.streams().remote_open_streams(Dir::Bi) >= u64::from(MAX_STREAMS - MAX_STREAMS / 8) {
+            // With a limit of 0, one free stream is more than an eighth. A lower limit takes no stream back.
+            connection.set_max_concurrent_streams(Dir::Bi, 0_u32.into());
+            connection.set_max_concurrent_streams(Dir::Bi, MAX_STREAMS.into());
+        }
     }
 }
 
@@ -212,9 +244,4 @@ impl Drop for Transport {
     fn drop(&mut self) {
         self.shared.close(Code::NoError, "");
     }
-}
-
-fn data_frames(state: &State) -> u64 {
-    let frames = state.connection.stats().frame_rx;
-    frames.stream + frames.crypto
 }

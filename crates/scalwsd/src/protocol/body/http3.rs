@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, Method};
 use hyper::body::Frame;
@@ -11,7 +11,7 @@ use super::{BodyError, Polled};
 use crate::budget::{Charge, Reservation};
 use crate::protocol::headers::{account_for_trailers, request_memory};
 use crate::protocol::http3::{Code, Error, Event, RequestDecoder};
-use crate::protocol::quic::RecvStream;
+use crate::protocol::quic::{Order, RecvStream};
 
 /// The data of small frames and packets is merged up to about this size.
 const MERGED_BYTES: usize = 64 << 10;
@@ -121,12 +121,12 @@ impl Http3Request {
             && self.input.is_empty()
         {
             let cancelled = Error::Stream(Code::RequestIncomplete, "the client cancelled the request");
-            let Some(chunk) = ready!(stream.poll_chunk(cx)).map_err(|_| cancelled)? else {
+            let Some(chunk) = ready!(stream.poll_read(cx, Order::Sequential)).map_err(|_| cancelled)? else {
                 self.decoder.finish()?;
                 self.stream = None;
                 return Poll::Ready(Ok(()));
             };
-            self.input = chunk;
+            self.input = chunk.bytes;
         }
 
         let mut rest = &self.input[..];
@@ -139,7 +139,8 @@ impl Http3Request {
             }
             None => {}
         }
-        self.input.advance(self.input.len() - rest.len());
+        // Unlike `advance`, this frees quinn's buffer when nothing is left.
+        self.input = self.input.slice_ref(rest);
         Poll::Ready(Ok(()))
     }
 
@@ -155,7 +156,7 @@ impl Http3Request {
 
     fn update_memory(&mut self) {
         let head = self.head.as_ref().map_or(0, |head| request_memory(&head.uri, &head.headers));
-        self.memory.resize(head + (self.decoder.buffered() + self.data.capacity()) as u64);
+        self.memory.resize(head + (self.input.len() + self.decoder.buffered() + self.data.capacity()) as u64);
     }
 }
 
