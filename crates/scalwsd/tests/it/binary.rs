@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal};
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// A child process that is killed on drop.
-struct Process(Child);
+pub(crate) struct Process(pub(crate) Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
@@ -23,17 +23,17 @@ impl Drop for Process {
 }
 
 impl Process {
-    fn start(arguments: &[&str]) -> Process {
+    pub(crate) fn start(arguments: &[&str]) -> Process {
         let mut command = scalwsd(arguments);
         Process(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
     }
 
-    fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.0.id().try_into().unwrap()).unwrap();
         rustix::process::kill_process(pid, signal).unwrap();
     }
 
-    fn ended(&mut self) -> std::process::ExitStatus {
+    pub(crate) fn ended(&mut self) -> std::process::ExitStatus {
         until(|| self.0.try_wait().unwrap())
     }
 }
@@ -253,7 +253,7 @@ const LISTENER: &str = r#"{"body":{"protocol":"http"}}"#;
 const RESPOND: &str = r#"{"action":{"respond":204}}"#;
 
 /// The process ids of the children of a process.
-fn children(parent: u32) -> Vec<Pid> {
+pub(crate) fn children(parent: u32) -> Vec<Pid> {
     let text = std::fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")).unwrap_or_default();
     text.split_whitespace().map(|p| Pid::from_raw(p.parse().unwrap()).unwrap()).collect()
 }
@@ -496,7 +496,7 @@ fn check_identifies_the_resource_that_crashes_or_hangs() {
 }
 
 /// A request to the admin API: the status and the body.
-fn fetch(admin: &Path, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
+pub(crate) fn fetch(admin: &Path, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
     let mut stream = std::os::unix::net::UnixStream::connect(admin).ok()?;
     stream.set_read_timeout(Some(LIMIT)).unwrap();
     let length = body.len();

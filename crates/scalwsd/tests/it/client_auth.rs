@@ -24,7 +24,7 @@ use crate::listener_options::to_echo;
 use crate::overload::MEMORY;
 
 /// A certificate and its key. Its name is its serial number too.
-struct TestCert {
+pub(crate) struct TestCert {
     certificate: rcgen::Certificate,
     signer: Issuer<'static, KeyPair>,
 }
@@ -39,7 +39,7 @@ fn generate(name: &str, by: Option<&TestCert>, change: impl FnOnce(&mut Certific
     TestCert { certificate, signer: Issuer::new(params, key) }
 }
 
-fn ca(name: &str, by: Option<&TestCert>) -> TestCert {
+pub(crate) fn ca(name: &str, by: Option<&TestCert>) -> TestCert {
     generate(name, by, |params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained))
 }
 
@@ -48,7 +48,7 @@ fn expire(params: &mut CertificateParams) {
 }
 
 impl TestCert {
-    fn issue(&self, name: &str) -> TestCert {
+    pub(crate) fn issue(&self, name: &str) -> TestCert {
         generate(name, Some(self), |_| {})
     }
 
@@ -56,7 +56,7 @@ impl TestCert {
         self.certificate.der().clone()
     }
 
-    fn pem(&self) -> String {
+    pub(crate) fn pem(&self) -> String {
         self.certificate.pem()
     }
 
@@ -89,7 +89,7 @@ fn signing(tls: &Tls, chain: Vec<CertificateDer<'static>>, owner: &TestCert) -> 
     config
 }
 
-fn presenting(tls: &Tls, chain: &[&TestCert]) -> ClientConfig {
+pub(crate) fn presenting(tls: &Tls, chain: &[&TestCert]) -> ClientConfig {
     chain.first().map_or_else(|| tls.config(), |leaf| signing(tls, chain.iter().map(|one| one.der()).collect(), leaf))
 }
 
@@ -97,7 +97,12 @@ fn each_version() -> impl Iterator<Item = Tls> {
     rustls::ALL_VERSIONS.chunks(1).map(|versions| Tls { versions, ..Tls::default() })
 }
 
-fn mutual_tls(fixture: &Fixture, ca_bundle: &str, mut rules: Value, certificates: &[&str]) -> Option<HostTls> {
+pub(crate) fn mutual_tls(
+    fixture: &Fixture,
+    ca_bundle: &str,
+    mut rules: Value,
+    certificates: &[&str],
+) -> Option<HostTls> {
     rules["caBundle"] = json!(fixture.write_key(ca_bundle));
     let certificates = certificates.iter().map(|name| certificate_name(name)).collect();
     Some(HostTls::Terminate {

@@ -74,7 +74,16 @@ impl Fixture {
         Fixture::start(without_log(), Limits::new(memory, descriptors), 1 << 30).await
     }
 
+    /// With this instead of [`DRAIN_TIMEOUT`].
+    pub(crate) async fn with_drain_timeout(drain_timeout: Duration) -> Fixture {
+        Fixture::start_with(without_log(), Limits::of_process(), 1 << 30, drain_timeout).await
+    }
+
     async fn start(telemetry: Telemetry, limits: Limits, disk: u64) -> Fixture {
+        Fixture::start_with(telemetry, limits, disk, DRAIN_TIMEOUT).await
+    }
+
+    async fn start_with(telemetry: Telemetry, limits: Limits, disk: u64, drain_timeout: Duration) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("buffers")).unwrap();
         let budget = Budget::new(limits, Arc::clone(&telemetry.metrics.budget));
@@ -89,7 +98,7 @@ impl Fixture {
         let mut line = Vec::new();
         Record::Journal { id: JOURNAL.to_owned() }.encode_into(&mut line);
         journal.append(&line).unwrap();
-        let worker = start(dir.path().to_owned(), telemetry, buffers).await;
+        let worker = start(dir.path().to_owned(), telemetry, buffers, drain_timeout).await;
         let mut fixture = Fixture { dir, keeper, worker, http, https, journal, tree: Tree::default(), commit: 0 };
         let listeners = [listener_on(http, ListenerProtocol::Http), listener_on(https, ListenerProtocol::Tls)];
         fixture.commit(listeners).await;
@@ -98,7 +107,7 @@ impl Fixture {
 
     /// Starts a second worker on the same volume and keeper, as after a crash.
     pub(crate) async fn another_worker(&self) -> Worker {
-        start(self.dir.path().to_owned(), without_log(), Buffers::none()).await
+        start(self.dir.path().to_owned(), without_log(), Buffers::none(), DRAIN_TIMEOUT).await
     }
 
     /// Commits, reloads and accepts.
@@ -205,13 +214,13 @@ fn without_log() -> Telemetry {
     Telemetry::new(&Destination::Off).unwrap()
 }
 
-async fn start(volume: PathBuf, telemetry: Telemetry, buffers: Arc<Buffers>) -> Worker {
+async fn start(volume: PathBuf, telemetry: Telemetry, buffers: Arc<Buffers>, drain_timeout: Duration) -> Worker {
     let client = process::sockets::Client::connect(volume.join("keeper")).await.unwrap();
     let (reader, accepted) = JournalReader::open(&volume.join(CONFIG_FILE)).unwrap();
     let rules = AddressRules { allow_loopback: true, own: Vec::new() };
     let source = Source::Volume(Box::new(reader));
     let keys = Keys::Directory(volume.join(KEYS_DIR));
-    let worker = Worker::new(source, keys, Sockets::Keeper(client), rules, telemetry, buffers, DRAIN_TIMEOUT).unwrap();
+    let worker = Worker::new(source, keys, Sockets::Keeper(client), rules, telemetry, buffers, drain_timeout).unwrap();
     worker.loader.load_volume(accepted, Some(volume.join(MEMBERS_FILE))).await.unwrap();
     worker
 }

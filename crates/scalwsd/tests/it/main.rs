@@ -25,6 +25,7 @@ mod grpc_statuses;
 mod grpc_web;
 mod header_sessions;
 mod honest_load;
+mod http3;
 mod integrity;
 mod isolation;
 mod listener_options;

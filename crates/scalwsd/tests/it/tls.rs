@@ -14,7 +14,7 @@ use crate::fixture::{
     terminate,
 };
 
-const PAIRS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../translate/tests/pairs");
+pub(crate) const PAIRS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../translate/tests/pairs");
 
 struct Pair {
     chain: String,

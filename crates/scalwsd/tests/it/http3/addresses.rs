@@ -1,0 +1,124 @@
+//! Tests address validation, and changes of a client's address (RFC 9000 sections 8 and 9).
+
+use serde_json::json;
+use tokio::net::UdpSocket;
+
+use super::client::Dialer;
+use super::site::{Site, tls_listener};
+use crate::client::{Tls, send, until, within};
+use crate::overload::{MIB, evictions};
+
+const MAX_UNVALIDATED: usize = 64;
+
+/// Returns whether the next packet is a Retry (RFC 9000 section 17.2.5).
+async fn receives_retry(socket: &UdpSocket) -> bool {
+    let mut datagram = [0; 2_000];
+    within(socket.recv(&mut datagram)).await.unwrap();
+    datagram[0] >> 4 == 0b1111
+}
+
+#[tokio::test]
+async fn beyond_64_unvalidated_handshakes_a_client_gets_a_retry_and_is_then_served() {
+    for server_name in ["a.example", "refused.example"] {
+        let mut site = Site::new().await;
+        site.fixture.commit([tls_listener(site.port(), "refuse", json!({}))]).await;
+
+        let mut sockets = Vec::new();
+        for number in 0..MAX_UNVALIDATED + 2 {
+            let socket = Dialer::to(server_name).abandon_handshake(site.port()).await;
+            assert_eq!(receives_retry(&socket).await, number >= MAX_UNVALIDATED, "{server_name}: {number}");
+            sockets.push(socket);
+        }
+        site.raw().await.round_trip().await;
+    }
+}
+
+#[tokio::test]
+async fn completed_handshakes_do_not_lead_to_a_retry() {
+    let site = Site::new().await;
+    let mut clients = Vec::new();
+    for _ in 0..=MAX_UNVALIDATED {
+        let client = site.raw().await;
+        client.round_trip().await;
+        clients.push(client);
+    }
+    assert!(!receives_retry(&Dialer::default().abandon_handshake(site.port()).await).await);
+}
+
+#[tokio::test]
+async fn a_flood_of_handshakes_takes_bounded_memory_and_stops_neither_tcp_nor_open_connections() {
+    let site = Site::new().await;
+    let established = site.raw().await;
+    let port = site.port();
+    let (sent, mut flooded) = tokio::sync::watch::channel(0);
+    let flood = tokio::spawn(async move {
+        let dialer = Dialer { client: 2, ..Dialer::default() };
+        loop {
+            dialer.abandon_handshake(port).await;
+            sent.send_modify(|count| *count += 1);
+            tokio::task::yield_now().await;
+        }
+    });
+
+    for round in 1..=5 {
+        within(flooded.wait_for(|count| *count >= round * 100)).await.unwrap();
+        let mut tcp = Tls::default().connect(port, Some("a.example")).await.unwrap();
+        assert_eq!(send(&mut tcp, "GET / HTTP/1.1\r\nHost: a.example\r\n\r\n").await.status, 200);
+        established.round_trip().await;
+        assert!(site.memory() < 16 * MIB, "{}", site.memory());
+    }
+    site.raw().await.round_trip().await;
+    assert!(!flood.is_finished());
+    assert_eq!(evictions(&site.fixture), 0);
+}
+
+#[tokio::test]
+async fn a_connection_survives_a_change_of_its_port() {
+    let site = Site::new().await;
+    let client = site.h3().await;
+    let mut waiting = client.start("/gate").await;
+    until(|| site.echo.requests() == 1).await;
+
+    for _ in 0..2 {
+        client.quic.move_to(1);
+        assert_eq!(client.get("/").await.status, 200);
+    }
+    site.echo.gate.add_permits(1);
+    assert_eq!(waiting.reply().await.status, 200);
+}
+
+#[tokio::test]
+async fn a_connection_is_not_served_from_another_ip_address() {
+    let site = Site::new().await;
+    let client = site.h3().await;
+    assert_eq!(client.get("/").await.status, 200);
+
+    client.quic.move_to(2);
+    let mut moved = client.start("/upload").await;
+    // The client sends its request again only if the proxy has not acknowledged it.
+    let sent_datagrams = || client.quic.connection.stats().udp_tx.datagrams;
+    let before = sent_datagrams();
+    until(|| sent_datagrams() > before + 2).await;
+    site.raw().await.round_trip().await;
+    assert_eq!(site.uploads.started(), 0);
+
+    // A forged source address must not let anyone end the connection.
+    client.quic.move_to(1);
+    assert_eq!(moved.reply().await.status, 200);
+}
+
+#[tokio::test]
+async fn a_datagram_of_an_unknown_connection_gets_a_smaller_reset_unless_it_is_too_large() {
+    let site = Site::new().await;
+    let client = site.raw().await;
+    for (size, is_answered) in [(100, true), (1_472, true), (1_473, false)] {
+        let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        socket.set_nonblocking(true).unwrap();
+        // Each byte could begin a short header.
+        socket.send_to(&vec![0x40; size], ("127.0.0.1", site.port())).unwrap();
+        client.round_trip().await;
+
+        let answer = socket.recv(&mut [0; 2_000]).ok();
+        assert_eq!(answer.map(|length| length < size), is_answered.then_some(true), "{size}");
+    }
+}
