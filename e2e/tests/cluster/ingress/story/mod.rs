@@ -6,6 +6,7 @@ mod record;
 mod runner;
 
 use std::collections::BTreeSet;
+use std::panic::resume_unwind;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -120,7 +121,10 @@ fn run_selected(version: Version) -> Result<()> {
     let errors: Vec<_> = std::thread::scope(|scope| {
         let parts = stories.chunks(stories.len().div_ceil(CONTROLLERS));
         let threads: Vec<_> = parts.map(|part| scope.spawn(|| run(part, version))).collect();
-        threads.into_iter().filter_map(|thread| thread.join().unwrap().err()).collect()
+        threads
+            .into_iter()
+            .filter_map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)).err())
+            .collect()
     });
     ensure!(errors.is_empty(), "{}", errors.iter().map(|error| format!("{error:#}\n")).collect::<String>());
     Ok(())
