@@ -1,7 +1,8 @@
 //! Serves HTTP/3 on a UDP port (ADR 0033). This module passes each datagram to the task of its connection.
 //!
 //! That task ([`accepted`]) performs the [`handshake`], and then runs the [`connection`] with its [`control`] streams and
-//! each [`request`]. Below them are the [`transport`], its [`settings`], the [`reset_key`] and the [`socket`].
+//! each [`request`]. Below them are the [`transport`] with the estimate of its [`memory`], the [`settings`], the
+//! [`reset_key`] and the [`socket`].
 
 mod accepted;
 mod connection;
@@ -185,8 +186,7 @@ impl QuicListener {
 
     /// Handles one datagram, and returns what that counts as.
     fn handle(&mut self, meta: &RecvMeta, data: &[u8]) -> usize {
-        // An unread frame keeps its whole datagram alive, so a larger one would take more memory than is charged.
-        if meta.addr.port() < CLIENT_PORT_MIN || data.len() > usize::from(DATAGRAM_BYTES_MAX) {
+        if !is_acceptable(meta.addr.port(), data.len()) {
             return 1;
         }
         let Some(key) = ConnectionKey::of(data) else { return 1 };
@@ -270,6 +270,11 @@ impl QuicListener {
     }
 }
 
+fn is_acceptable(source_port: u16, length: usize) -> bool {
+    // An unread frame keeps its whole datagram alive, so a larger one would take more memory than is charged.
+    source_port >= CLIENT_PORT_MIN && length <= usize::from(DATAGRAM_BYTES_MAX)
+}
+
 impl Recipient {
     fn pass(&self, meta: &RecvMeta, data: &[u8]) {
         // Allow lists and limits have admitted this address only.
@@ -281,5 +286,19 @@ impl Recipient {
         let mut memory = self.memory.empty_copy();
         memory.resize((data.len() + DATAGRAM_OVERHEAD_BYTES) as u64);
         slot.send(Box::new((Datagram::new(meta, data), memory)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only root could send from these ports.
+    #[test]
+    fn datagrams_from_the_ports_of_services_are_dropped() {
+        assert_eq!(
+            [0, 19, 443, 1_023, 1_024].map(|port| is_acceptable(port, 1_200)),
+            [false, false, false, false, true]
+        );
     }
 }

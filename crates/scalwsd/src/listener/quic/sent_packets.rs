@@ -83,3 +83,35 @@ impl Controller for ObservedCubic {
         self
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quinn_proto::crypto::rustls::QuicClientConfig;
+    use quinn_proto::{ClientConfig, Endpoint, TransportConfig};
+
+    use super::*;
+
+    #[test]
+    fn the_packets_of_a_connection_are_outstanding_until_a_later_one_is_acknowledged() {
+        let tls = QuicClientConfig::try_from(testkit::trust_all_client().with_no_client_auth()).unwrap();
+        let mut transport = TransportConfig::default();
+        transport.congestion_controller_factory(Arc::new(SentPackets::default()));
+        let mut config = ClientConfig::new(Arc::new(tls));
+        config.transport_config(Arc::new(transport));
+
+        let mut now = Instant::now();
+        let mut endpoint = Endpoint::new(Arc::default(), None, false, None);
+        let (_, mut connection) = endpoint.connect(now, config, ([127, 0, 0, 1], 443).into(), "a.example").unwrap();
+        let packets = SentPackets::of(&connection);
+        while connection.stats().path.sent_packets < 5 {
+            while connection.poll_transmit(now, 1, &mut Vec::new()).is_some() {}
+            now = connection.poll_timeout().unwrap();
+            connection.handle_timeout(now);
+        }
+        let last = connection.stats().path.sent_packets - 1;
+        assert_eq!(packets.outstanding(), last);
+
+        connection.congestion_state().clone_box().on_end_acks(now, 0, false, Some(last - 1));
+        assert_eq!(packets.outstanding(), 1);
+    }
+}

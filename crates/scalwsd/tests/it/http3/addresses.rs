@@ -122,3 +122,24 @@ async fn a_datagram_of_an_unknown_connection_gets_a_smaller_reset_unless_it_is_t
         assert_eq!(answer.map(|length| length < size), is_answered.then_some(true), "{size}");
     }
 }
+
+#[tokio::test]
+async fn junk_for_an_unvalidated_handshake_cannot_fill_the_budget() {
+    let site = Site::new().await;
+    let established = site.raw().await;
+    let socket = Dialer::default().abandon_handshake(site.port()).await;
+    let mut answer = [0; 2_000];
+    within(socket.recv(&mut answer)).await.unwrap();
+
+    // A short header with the source connection ID of the answer (RFC 8999 section 5).
+    let source_id = 7 + usize::from(answer[5]);
+    let junk = [&[0x40], &answer[source_id..source_id + 12], &[0; 1_400][..]].concat();
+    for _ in 0..40 {
+        for _ in 0..20 {
+            socket.send_to(&junk, ("127.0.0.1", site.port())).await.unwrap();
+        }
+        established.round_trip().await;
+        assert!(site.memory() < 2 * MIB, "{}", site.memory());
+    }
+    assert_eq!(site.fixture.metric("handshakes_failed_total"), 1);
+}

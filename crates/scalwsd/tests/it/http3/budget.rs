@@ -3,11 +3,14 @@
 use std::sync::Arc;
 
 use http::Request;
+use scalwsd::budget::Cost;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
 use super::client::{Dialer, url};
-use super::raw::{DATA, HEADERS, Outcome, RawClient, RawStream, frame, frame_header, get, head};
+use super::raw::{
+    DATA, HEADERS, LARGEST_ID, Outcome, RawClient, RawStream, UNKNOWN_FRAME, frame, frame_header, get, head,
+};
 use super::site::Site;
 use crate::backend::{read_head, scripted};
 use crate::client::{until, within};
@@ -160,4 +163,25 @@ async fn the_budget_is_empty_after_the_connections_close() {
     client.quic.close();
     until(|| site.quic_connections() == 0).await;
     until(|| site.memory() == before).await;
+}
+
+#[tokio::test]
+async fn a_connection_with_large_empty_queues_is_replaced_once_a_quarter_of_the_budget_is_used() {
+    let site = with_budget(64 * MIB).await;
+    let mut client = site.raw().await;
+    let mut streams = open_streams(&client, 5, &head("POST", "/upload", &[])).await;
+    // It takes about 10,000 packets to count for more than 1 MiB.
+    let skipped = frame(UNKNOWN_FRAME, &vec![0; 3 << 20]);
+    for stream in &mut streams {
+        stream.write(&skipped).await;
+        stream.finish();
+        assert_eq!(stream.outcome().await, Outcome::Status(200));
+    }
+    client.round_trip().await;
+    assert!(site.memory() > MIB, "{}", site.memory());
+
+    let _other_traffic = site.fixture.worker.proxy.budget.pin(Cost { bytes: 16 * MIB, descriptors: 0 });
+    client.round_trip().await;
+    assert_eq!(client.next_goaway().await, LARGEST_ID);
+    until(|| site.memory() < 16 * MIB + 200_000).await;
 }
