@@ -1,4 +1,4 @@
-//! Opens and closes listeners to match the configuration, and runs their accept loops, QUIC ports and UDP relays.
+//! Opens and closes listeners to match the configuration, and runs their accept loops and UDP relays.
 
 mod boxed_future;
 mod client_hello;
@@ -10,7 +10,9 @@ mod http2;
 mod multiplexing;
 mod proxy_protocol;
 mod quic;
+mod quic_ports;
 mod shutdown;
+mod sockets;
 mod stream;
 mod tls_lookup;
 mod udp;
@@ -19,7 +21,6 @@ mod upload_window;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,17 +37,9 @@ use crate::protocol::socket;
 use crate::resource::{Fault, Faults};
 use crate::snapshot::{Protocol, Snapshot};
 use connection::Accepted;
-use quic::QuicListener;
+use quic_ports::QuicPorts;
+pub use sockets::Sockets;
 use udp::{FlowBudget, Relay};
-
-/// The source of listening sockets.
-#[derive(Debug)]
-pub enum Sockets {
-    /// Obtained from the socket keeper.
-    Keeper(process::sockets::Client),
-    /// Bound by this process.
-    Own,
-}
 
 /// The open listeners.
 #[derive(Debug)]
@@ -54,8 +47,7 @@ pub struct Listeners {
     proxy: Arc<Proxy>,
     sockets: Sockets,
     running: BTreeMap<ListenerName, Running>,
-    /// Stops the HTTP/3 server of a UDP port. Its task then continues until its connections have drained.
-    http3: BTreeMap<u16, watch::Sender<bool>>,
+    quic: QuicPorts,
     faults: BTreeMap<ListenerName, Fault>,
     flow_budget: Arc<FlowBudget>,
 }
@@ -70,14 +62,8 @@ impl Listeners {
     /// Creates an empty set.
     pub fn new(proxy: Arc<Proxy>, sockets: Sockets) -> Listeners {
         let flow_budget = FlowBudget::new(proxy.budget.limits().flows);
-        Listeners {
-            proxy,
-            sockets,
-            running: BTreeMap::new(),
-            http3: BTreeMap::new(),
-            faults: BTreeMap::new(),
-            flow_budget,
-        }
+        let quic = QuicPorts::new(Arc::clone(&proxy));
+        Listeners { proxy, sockets, running: BTreeMap::new(), quic, faults: BTreeMap::new(), flow_budget }
     }
 
     /// Closes the listeners that are not in `snapshot` and drains their connections.
@@ -88,12 +74,7 @@ impl Listeners {
         for name in gone {
             self.close(name).await;
         }
-
-        let gone: Vec<u16> = self.http3.keys().filter(|port| !wants_http3(snapshot, **port)).copied().collect();
-        for port in gone {
-            self.stop_http3(port);
-            self.release(ListenerName { transport: Transport::Udp, port }).await;
-        }
+        self.quic.close_missing(snapshot, &mut self.sockets).await;
     }
 
     /// Opens the new listeners in `snapshot`. Failures are reported by [`Listeners::faults`].
@@ -115,54 +96,20 @@ impl Listeners {
                 }
             }
         }
-        self.open_missing_http3().await;
+        self.update_quic_ports().await;
     }
 
-    /// Opens the UDP ports that open listeners lack for HTTP/3. A failure is not a fault, because clients use TCP.
-    pub async fn open_missing_http3(&mut self) {
+    /// Releases the HTTP/3 ports that have drained, and opens those that are missing.
+    pub async fn update_quic_ports(&mut self) {
         let snapshot = self.proxy.snapshot.load_full();
-        let is_missing =
-            |name: &&ListenerName| wants_http3(&snapshot, name.port) && !self.http3.contains_key(&name.port);
-        let missing: Vec<ListenerName> = self.running.keys().filter(is_missing).copied().collect();
-
-        for name in missing {
-            if let Err(error) = self.open_http3(name).await {
-                tracing::warn!(listener = %name, %error, repeats = true, "failed to open the UDP port for HTTP/3; retrying");
-            }
-        }
-    }
-
-    async fn open_http3(&mut self, tcp: ListenerName) -> Result<(), KeeperError> {
-        let name = ListenerName { transport: Transport::Udp, port: tcp.port };
-        let socket = self.bind(name).await?;
-        let (stop, stopping) = watch::channel(false);
-        let listener = QuicListener::new(Arc::clone(&self.proxy), tcp, socket, stopping);
-        tokio::spawn(listener.map_err(|error| bind_error(name, &error))?.run());
-
-        tracing::info!(listener = %name, "listening");
-        self.proxy.http3_ports.insert(name.port);
-        self.http3.insert(name.port, stop);
-        Ok(())
-    }
-
-    fn stop_http3(&mut self, port: u16) {
-        self.proxy.http3_ports.remove(port);
-        if let Some(stop) = self.http3.remove(&port) {
-            stop.send_replace(true);
-        }
-    }
-
-    async fn bind(&mut self, name: ListenerName) -> Result<OwnedFd, KeeperError> {
-        let transport = keeper_transport(name);
-        match &mut self.sockets {
-            Sockets::Keeper(keeper) => keeper.listen(transport, name.port).await,
-            Sockets::Own => process::sockets::bind(transport, name.port).map_err(|error| bind_error(name, &error)),
-        }
+        let running: Vec<ListenerName> = self.running.keys().copied().collect();
+        self.quic.close_missing(&snapshot, &mut self.sockets).await;
+        self.quic.open_missing(&snapshot, &running, &mut self.sockets).await;
     }
 
     async fn open(&mut self, name: ListenerName) -> Result<Running, KeeperError> {
-        let socket = self.bind(name).await?;
-        let bind_error = |error: io::Error| bind_error(name, &error);
+        let socket = self.sockets.bind(name).await?;
+        let bind_error = |error: io::Error| sockets::bind_error(name, &error);
 
         let proxy = Arc::clone(&self.proxy);
         let (stop, stopping) = watch::channel(false);
@@ -189,23 +136,12 @@ impl Listeners {
         {
             tracing::error!(listener = %name, %error, "accept loop failed");
         }
-        self.release(name).await;
-    }
-
-    async fn release(&mut self, name: ListenerName) {
-        tracing::info!(listener = %name, "listener closed");
-        if let Sockets::Keeper(keeper) = &mut self.sockets
-            && let Err(error) = keeper.release(keeper_transport(name), name.port).await
-        {
-            tracing::warn!(listener = %name, %error, "failed to release the port to the socket keeper");
-        }
+        self.sockets.release(name).await;
     }
 
     /// Stops all accept loops and shuts connections down gracefully.
     pub async fn drain(&mut self) {
-        while let Some(port) = self.http3.keys().next().copied() {
-            self.stop_http3(port);
-        }
+        self.quic.stop(|_| true);
         for running in self.running.values() {
             running.stop.send_replace(true);
         }
@@ -223,25 +159,7 @@ impl Listeners {
     /// Returns the names of the listeners that accept connections, such as `tcp/443`.
     pub fn listening(&self) -> Vec<String> {
         let accepting = self.running.iter().filter(|(_, r)| !r.accepting.is_finished()).map(|(name, _)| *name);
-        let http3 = self.http3.keys().map(|port| ListenerName { transport: Transport::Udp, port: *port });
-        accepting.chain(http3).map(|name| name.to_string()).collect()
-    }
-}
-
-/// Returns whether the TLS listener on `port` has HTTP/3, and no UDP listener has that port.
-fn wants_http3(snapshot: &Snapshot, port: u16) -> bool {
-    let listener = |transport: Transport| snapshot.listeners.get(&ListenerName { transport, port });
-    listener(Transport::Tcp).is_some_and(|tcp| tcp.options.http3) && listener(Transport::Udp).is_none()
-}
-
-fn bind_error(name: ListenerName, error: &io::Error) -> KeeperError {
-    KeeperError::from_bind(keeper_transport(name), name.port, error)
-}
-
-fn keeper_transport(name: ListenerName) -> process::sockets::Transport {
-    match name.transport {
-        Transport::Tcp => process::sockets::Transport::Tcp,
-        Transport::Udp => process::sockets::Transport::Udp,
+        accepting.chain(self.quic.listening()).map(|name| name.to_string()).collect()
     }
 }
 

@@ -256,7 +256,7 @@ impl Loader {
             }
             let mut inner = self.inner.lock().await;
             inner.builder.members.sweep();
-            inner.listeners.open_missing_http3().await;
+            inner.listeners.update_quic_ports().await;
             // An accept loop may have failed.
             self.update_status(&inner);
             let faulty = |inner: &Inner| inner.not_live().iter().filter(|n| codes::is_environment(&n.code)).count();

@@ -50,6 +50,8 @@ pub struct Metrics {
     pub connections_active: Gauge,
     /// Those of them that use QUIC.
     pub quic_connections_active: Gauge,
+    /// The UDP ports that HTTP/3 needs and cannot open.
+    pub quic_ports_unbound: Gauge,
     /// Whether a third of the drain timeout has passed.
     pub is_drain_slow: AtomicBool,
     undrained: Gauge,
@@ -174,6 +176,7 @@ impl Metrics {
             connections: counter(r, "connections", "Accepted client connections"),
             connections_active: gauge(r, "connections_active", "Open client connections"),
             quic_connections_active: gauge(r, "quic_connections_active", "Open client connections that use HTTP/3"),
+            quic_ports_unbound: gauge(r, "quic_ports_unbound", "UDP ports for HTTP/3 that cannot be opened"),
             is_drain_slow: AtomicBool::new(false),
             undrained: gauge(
                 r,

@@ -29,10 +29,11 @@ const WEBHOOK: &str = "it needs --webhook-listen; webhook.rs checks it";
 const FALLBACK: &str = "it needs --service-fallback and kube-proxy; nightly/outage.rs checks it";
 const OUTLIERS: &str = "it needs an endpoint that hangs for seconds; the tests of scalwsd move it";
 const STORE: &str = "it needs a fleet-wide rate limit; clients/rate_limit_store.rs checks it";
+const HTTP3: &str = "it needs HTTP/3; the tests of scalwsd move it";
 const STREAMS: &str = "it needs a stream listener; the tests of scalwsd move it";
 
 /// Metrics that stay zero in this test, with the reason.
-const STAY: [(&str, &str); 28] = [
+const STAY: [(&str, &str); 29] = [
     ("scalws_controller_webhook_requests", WEBHOOK),
     ("scalws_controller_webhook_review_seconds", WEBHOOK),
     ("scalws_controller_acme_hosts", ACME),
@@ -53,7 +54,8 @@ const STAY: [(&str, &str); 28] = [
     ("scalwsd_overload_refusals", "it needs an overloaded proxy; the tests of scalwsd move it"),
     ("scalwsd_upstream_retries_refused", "it needs over 10 retries to one backend; the tests of scalwsd move it"),
     ("scalwsd_connections_undrained", "it needs a proxy that shuts down; monitoring/outages.rs checks it"),
-    ("scalwsd_quic_connections_active", "it needs HTTP/3; the tests of scalwsd move it"),
+    ("scalwsd_quic_connections_active", HTTP3),
+    ("scalwsd_quic_ports_unbound", HTTP3),
     ("scalwsd_rate_limit_store_checks", STORE),
     ("scalwsd_rate_limit_store_fallbacks", STORE),
     ("scalwsd_streams", STREAMS),

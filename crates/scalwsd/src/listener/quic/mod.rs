@@ -32,7 +32,6 @@ use quinn_udp::RecvMeta;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::shutdown::stopped;
 use crate::budget::Reservation;
 use crate::handler::Proxy;
 use accepted::Accepted;
@@ -69,7 +68,8 @@ pub(super) struct QuicListener {
     ended: mpsc::UnboundedReceiver<(ConnectionKey, Ending)>,
     on_end: mpsc::UnboundedSender<(ConnectionKey, Ending)>,
     unvalidated: Arc<Semaphore>,
-    stop: watch::Receiver<bool>,
+    /// Tells the connections to shut down. It is replaced if the listener serves again.
+    stop: watch::Sender<bool>,
     terminating: watch::Sender<bool>,
 }
 
@@ -102,12 +102,7 @@ impl Drop for Registration {
 
 impl QuicListener {
     /// Prepares to serve the hosts of the TCP listener `name` on `socket`.
-    pub(super) fn new(
-        proxy: Arc<Proxy>,
-        name: ListenerName,
-        socket: OwnedFd,
-        stop: watch::Receiver<bool>,
-    ) -> io::Result<QuicListener> {
+    pub(super) fn new(proxy: Arc<Proxy>, name: ListenerName, socket: OwnedFd) -> io::Result<QuicListener> {
         let socket = Arc::new(Socket::new(socket)?);
         let reset_key = reset_key::load(proxy.reset_key_file.get().map(PathBuf::as_path), name.port);
         let settings = Settings::new(reset_key, socket.can_probe_mtu())?;
@@ -120,31 +115,33 @@ impl QuicListener {
             ended,
             on_end,
             unvalidated: Arc::new(Semaphore::new(UNVALIDATED_HANDSHAKES_MAX)),
-            stop,
+            stop: watch::Sender::new(false),
             terminating: watch::Sender::new(false),
         })
     }
 
-    /// Serves until the listener stops, and then until its connections have ended or the drain timeout expires.
-    pub(super) async fn run(mut self) {
+    /// Serves until `is_stopped` has been `true` for so long that all connections have ended, or for the drain timeout.
+    pub(super) async fn run(mut self, mut is_stopped: watch::Receiver<bool>) {
         let context = Arc::clone(&self.context);
-        let stop = self.stop.clone();
-        let mut stopping = pin!(stopped(&stop));
-        let mut drain_timeout = pin!(async {
-            stopped(&stop).await;
-            sleep(context.proxy.drain_timeout).await;
-        });
+        let mut drain_timeout = pin!(sleep(Duration::ZERO));
         let mut checks = interval(TERMINATING_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
-        let mut is_stopped = false;
         let mut batch = Batch::new();
         let mut work = 0;
-        while !is_stopped || !self.connections.is_empty() {
+        let mut is_draining = false;
+        while !is_draining || !self.connections.is_empty() {
             tokio::select! {
                 biased;
-                () = &mut stopping, if !is_stopped => is_stopped = true,
-                () = &mut drain_timeout, if is_stopped => return,
+                changed = is_stopped.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    is_draining = *is_stopped.borrow_and_update();
+                    self.set_draining(is_draining);
+                    drain_timeout.set(sleep(context.proxy.drain_timeout));
+                }
+                () = &mut drain_timeout, if is_draining => return,
                 Some((key, ending)) = self.ended.recv() => self.remove(key, ending),
                 _ = checks.tick(), if !self.connections.is_empty() => self.check_terminating(),
                 received = context.socket.receive(&mut batch) => {
@@ -156,6 +153,12 @@ impl QuicListener {
                 }
             }
         }
+    }
+
+    /// The connections that are open finish their requests either way.
+    fn set_draining(&mut self, is_draining: bool) {
+        self.stop.send_replace(true);
+        self.stop = watch::Sender::new(is_draining);
     }
 
     fn remove(&mut self, key: ConnectionKey, ending: Ending) {
@@ -259,7 +262,7 @@ impl QuicListener {
 
         let spawner = charge.spawner();
         let listener = Arc::clone(&self.context);
-        let stop = self.stop.clone();
+        let stop = self.stop.subscribe();
         let terminating = self.terminating.subscribe();
         let accepted =
             Box::new(Accepted { listener, accepted_by, key, first, inbox, charge, unvalidated, stop, terminating });

@@ -62,19 +62,21 @@ async fn tcp_serves_without_the_header_until_a_taken_udp_port_is_free() {
     let mut client = http2(&site).await;
     let reply = client.get("https://a.example/").await;
     assert_eq!((reply.status, reply.header("alt-svc"), is_listening_on_udp(&site)), (200, None, false));
+    assert_eq!(site.fixture.metric("quic_ports_unbound"), 1);
 
     drop(taken);
     tokio::spawn(Arc::clone(&site.fixture.worker.loader).maintain());
     until(|| is_listening_on_udp(&site)).await;
     assert_eq!(client.get("https://a.example/").await.header("alt-svc"), Some(DEFAULT_PORT));
     assert_eq!(site.h3().await.get("/").await.status, 200);
-    assert_eq!(site.fixture.not_live(), []);
+    assert_eq!((site.fixture.not_live(), site.fixture.metric("quic_ports_unbound")), (vec![], 0));
 }
 
 #[tokio::test]
 async fn turning_http3_on_and_off_disturbs_no_tcp_connection() {
     let mut site = without_http3().await;
     let mut tcp = http2(&site).await;
+    tokio::spawn(Arc::clone(&site.fixture.worker.loader).maintain());
 
     for _ in 0..2 {
         assert_eq!(tcp.get("https://a.example/").await.header("alt-svc"), None);
@@ -96,14 +98,16 @@ async fn turning_http3_on_and_off_disturbs_no_tcp_connection() {
 async fn http3_serves_again_if_it_is_turned_on_while_its_connections_drain() {
     let mut site = Site::new().await;
     let earlier = site.h3().await;
-    let _waiting = earlier.start("/hang").await;
+    let mut waiting = earlier.start("/gate").await;
     until(|| site.echo.requests() == 1).await;
 
     site.listen_with(json!({"http3": false})).await;
     site.listen_with(json!({})).await;
-    tokio::spawn(Arc::clone(&site.fixture.worker.loader).maintain());
-    until(|| is_listening_on_udp(&site)).await;
+    assert!(is_listening_on_udp(&site));
     for _ in 0..4 {
         assert_eq!(site.h3().await.get("/").await.status, 200);
     }
+
+    site.echo.gate.add_permits(1);
+    assert_eq!(waiting.reply().await.status, 200);
 }
