@@ -10,6 +10,7 @@ mod guides;
 mod healing;
 mod host_owners;
 mod hostile_manifests;
+mod http3;
 mod large_input;
 mod lint_cluster;
 mod logins;

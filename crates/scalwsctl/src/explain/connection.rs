@@ -44,7 +44,13 @@ impl<'a> Explainer<'a> {
             return Err(Outcome::closed(format!("the fleet has no listener for {scheme}")));
         };
 
-        let detail = if body.options.tls_offloaded { "https; a load balancer terminates TLS" } else { scheme };
+        let detail = if body.options.tls_offloaded {
+            "https; a load balancer terminates TLS"
+        } else if body.options.http3 {
+            "https; also HTTP/3 on the UDP port with this number"
+        } else {
+            scheme
+        };
         self.record(Stage::Listener, name, origin, detail);
         self.blocked = router::Networks::new(&body.options.blocked);
         Ok((name, body))

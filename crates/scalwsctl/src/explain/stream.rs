@@ -19,8 +19,15 @@ impl Explainer<'_> {
         let has_port = |(public, name, _): &(u16, ListenerName, _)| [Some(*public), Some(name.port)].contains(&port);
         let listener = listeners.filter(has_port).min_by_key(|(public, ..)| Some(*public) != port);
         let scheme = transport.as_str();
-        let (_, listener, body) =
-            listener.ok_or_else(|| Outcome::closed(format!("the fleet has no {scheme} listener on this port")))?;
+        let Some((_, listener, body)) = listener else {
+            let has_http3 = self.resources.listener(true, port).is_some_and(|(name, body, _)| {
+                body.options.http3 && [body.options.public_port, Some(name.port)].contains(&port)
+            });
+            if transport == Transport::Udp && has_http3 {
+                return Err(Outcome::closed("this port serves only HTTP/3; explain an https:// URL instead"));
+            }
+            return Err(Outcome::closed(format!("the fleet has no {scheme} listener on this port")));
+        };
         self.record(Stage::Listener, listener, &[], scheme);
         self.blocked = router::Networks::new(&body.options.blocked);
         // The name is not used, because such a listener has only the catch-all host.

@@ -56,8 +56,8 @@ pub struct TlsSettings {
     pub versions: Vec<TlsVersion>,
     /// Offer HTTP/2 (`use-http2`).
     pub http2: bool,
-    /// Serve HTTP/3 on the UDP port with the number of each HTTPS port. It needs TLS 1.3, and cannot be combined with
-    /// the PROXY protocol.
+    /// Serve HTTP/3 on the UDP port with the number of each HTTPS port. It is off unless set, needs TLS 1.3, and cannot
+    /// be combined with the PROXY protocol.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub http3: bool,
 }
