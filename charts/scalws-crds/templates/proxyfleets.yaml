@@ -944,8 +944,8 @@ spec:
                         type: boolean
                       http3:
                         description: >-
-                          Serve HTTP/3 on the UDP port with the number of each HTTPS port. It needs TLS
-                          1.3, and cannot be combined with the PROXY protocol.
+                          Serve HTTP/3 on the UDP port with the number of each HTTPS port. It is off
+                          unless set, needs TLS 1.3, and cannot be combined with the PROXY protocol.
                         type: boolean
                       offloadedPorts:
                         description: >-
@@ -2158,8 +2158,8 @@ spec:
                         type: boolean
                       http3:
                         description: >-
-                          Serve HTTP/3 on the UDP port with the number of each HTTPS port. It needs TLS
-                          1.3, and cannot be combined with the PROXY protocol.
+                          Serve HTTP/3 on the UDP port with the number of each HTTPS port. It is off
+                          unless set, needs TLS 1.3, and cannot be combined with the PROXY protocol.
                         type: boolean
                       offloadedPorts:
                         description: >-
