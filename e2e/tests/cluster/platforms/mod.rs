@@ -6,5 +6,5 @@ mod defaults;
 mod eks;
 mod fixture;
 mod gke;
-mod http3;
+mod nightly;
 mod teams;

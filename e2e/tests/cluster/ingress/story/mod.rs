@@ -136,11 +136,6 @@ fn every_story_passes() -> Result<()> {
 }
 
 #[test]
-fn every_story_passes_over_http3() -> Result<()> {
-    run_selected(Version::HTTP_3)
-}
-
-#[test]
 fn every_bug_hazard_and_seed_has_a_story() -> Result<()> {
     let stories = stories()?;
     let mut covered = BTreeSet::new();
@@ -159,6 +154,11 @@ fn every_bug_hazard_and_seed_has_a_story() -> Result<()> {
 
 mod nightly {
     use super::*;
+
+    #[test]
+    fn every_story_passes_over_http3() -> Result<()> {
+        run_selected(Version::HTTP_3)
+    }
 
     /// The status of 10,000 Ingresses takes most of a core.
     mod serial {
