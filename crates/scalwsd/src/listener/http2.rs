@@ -189,26 +189,17 @@ impl<'a> Server<'a> {
         }
     }
 
-    /// Moves towards [`Activity::Idle`] as streams end, and tells the budget, which evicts connections by their state.
     fn update_activity(&mut self, open_streams: usize) {
         let ConnectionContext { peer, charge, keeps_alive, .. } = self.context;
+        let keeps_alive = keeps_alive.load(Ordering::Relaxed);
 
         if self.activity == Activity::Serving && open_streams == 0 {
-            self.activity = Activity::Flushing;
+            self.activity.begin_flushing(peer, keeps_alive);
             self.restart_idle_timer();
-            if !keeps_alive.load(Ordering::Relaxed) {
-                peer.request_shutdown();
-            }
         }
 
         if self.activity == Activity::Flushing && !self.connection.has_streams() {
-            self.activity = Activity::Idle;
-            // A client may ignore the GOAWAY.
-            if self.is_closing || !keeps_alive.load(Ordering::Relaxed) {
-                charge.set_closing();
-            } else {
-                charge.set_keep_alive();
-            }
+            self.activity.become_idle(charge, keeps_alive && !self.is_closing);
         }
     }
 

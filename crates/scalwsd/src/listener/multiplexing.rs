@@ -8,7 +8,8 @@ use http::header::{CONTENT_LENGTH, DATE};
 use http::{HeaderMap, HeaderValue};
 use tokio::task::coop::has_budget_remaining;
 
-use crate::budget::poll_turn;
+use crate::budget::{Charge, poll_turn};
+use crate::peer::Peer;
 use crate::protocol::headers::remove_hop_by_hop;
 
 /// A client that resets a stream after waiting this long has hit a deadline, and is not flooding.
@@ -24,6 +25,27 @@ pub(super) enum Activity {
     Flushing,
     /// No stream is open.
     Idle,
+}
+
+impl Activity {
+    /// Records that the last request has ended, and closes a connection for which the budget has no room.
+    pub(super) fn begin_flushing(&mut self, peer: &Peer, keeps_alive: bool) {
+        *self = Activity::Flushing;
+        if !keeps_alive {
+            peer.request_shutdown();
+        }
+    }
+
+    /// Records that the last stream has closed, and tells the budget, which evicts connections by their state.
+    pub(super) fn become_idle(&mut self, charge: &Charge, stays_open: bool) {
+        *self = Activity::Idle;
+        // A client may ignore the GOAWAY.
+        if stays_open {
+            charge.set_keep_alive();
+        } else {
+            charge.set_closing();
+        }
+    }
 }
 
 /// Removes the headers that both versions forbid (RFC 9113 section 8.2.2), and adds a missing `Date` or `Content-Length`.

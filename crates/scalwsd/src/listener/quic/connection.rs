@@ -73,20 +73,18 @@ pub(super) async fn serve(
         server.resize_send_window(&transport);
 
         while let Some(stream) = transport.shared.accept(Dir::Uni) {
-            unidirectional.push(control::read(stream, &decoder, context.charge));
+            unidirectional.push(control::read(stream, &decoder));
         }
         while let Poll::Ready(Some(())) = unidirectional.poll_next_unpin(cx) {}
 
-        let mut new_requests = 0;
         while let Some(stream) = server.accept(&transport) {
-            new_requests += 1;
             requests.push(Either::Right(box_in_place(|| request::serve(stream, context))));
         }
         while let Poll::Ready(Some(outcome)) = requests.poll_next_unpin(cx) {
             server.count(outcome, &transport);
         }
 
-        server.update_memory(&mut transport, new_requests);
+        server.update_memory(&transport);
         transport.announce_free_streams();
 
         // The placeholder is not a request.
@@ -161,11 +159,11 @@ impl<'a> Server<'a> {
         }
     }
 
-    fn update_memory(&mut self, transport: &mut Transport, new_requests: u64) {
-        self.memory.resize(transport.buffered_bytes(new_requests));
+    fn update_memory(&mut self, transport: &Transport) {
+        self.memory.resize(transport.buffered_bytes());
 
-        let budget = &self.context.handler.proxy.budget;
-        if transport.memory.retained_bytes() > RETAINED_BYTES_MAX && !budget.is_plentiful() {
+        let retained_bytes = transport.memory.retained_bytes(&transport.shared.lock());
+        if retained_bytes > RETAINED_BYTES_MAX && !self.context.handler.proxy.budget.is_plentiful() {
             self.context.peer.request_shutdown();
         }
     }
@@ -180,30 +178,18 @@ impl<'a> Server<'a> {
         state.dispatch_events();
     }
 
-    /// Moves towards [`Activity::Idle`] as requests end, and tells the budget, which evicts connections by their state.
     fn update_activity(&mut self, open_requests: usize, transport: &Transport) {
         let ConnectionContext { peer, charge, keeps_alive, .. } = self.context;
         let keeps_alive = keeps_alive.load(Ordering::Relaxed);
 
-        // The control stream is always open.
-        let is_acknowledged = transport.shared.lock().connection.streams().send_streams() <= 1;
-
         if self.activity == Activity::Serving && open_requests == 0 {
-            self.activity = Activity::Flushing;
+            self.activity.begin_flushing(peer, keeps_alive);
             self.restart_timer();
-            if !keeps_alive {
-                peer.request_shutdown();
-            }
         }
 
-        if self.activity == Activity::Flushing && is_acknowledged {
-            self.activity = Activity::Idle;
-            // A client may ignore the GOAWAY.
-            if self.control.is_shutting_down() || !keeps_alive {
-                charge.set_closing();
-            } else {
-                charge.set_keep_alive();
-            }
+        // The control stream is always open.
+        if self.activity == Activity::Flushing && transport.shared.lock().connection.streams().send_streams() <= 1 {
+            self.activity.become_idle(charge, keeps_alive && !self.control.is_shutting_down());
         }
     }
 

@@ -1,6 +1,5 @@
 //! Serves the unidirectional streams of an HTTP/3 connection: reads the client's, and sends SETTINGS and GOAWAY.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -10,17 +9,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::{Sleep, sleep};
 
-use crate::budget::Charge;
 use crate::clock;
 use crate::protocol::http3::{Code, Error, UniStreams, encode};
-use crate::protocol::quic::{Order, RecvStream, SendStream, SharedConnection};
+use crate::protocol::quic::{RecvStream, SendStream, SharedConnection};
 
 /// The time after each GOAWAY for the requests that the client has sent before it knew.
 const GOAWAY_GRACE: Duration = Duration::from_secs(1);
 /// The largest ID of a request stream (RFC 9114 section 5.2).
 const LAST_STREAM_ID: u64 = (1 << 62) - 4;
-/// What data after a gap takes beside its bytes, here and in quinn's set of received ranges.
-const CHUNK_OVERHEAD_BYTES: usize = 192;
 
 /// The steps of a graceful shutdown.
 enum Phase {
@@ -85,8 +81,8 @@ impl ControlStream {
 }
 
 /// Reads a unidirectional stream of the client to its end. Closes the connection if the stream violates the protocol.
-pub(super) async fn read(mut stream: RecvStream, decoder: &Mutex<UniStreams>, charge: &Charge) {
-    let result = decode(&mut stream, decoder, charge).await;
+pub(super) async fn read(mut stream: RecvStream, decoder: &Mutex<UniStreams>) {
+    let result = decode(&mut stream, decoder).await;
     match result {
         Ok(()) => {}
         Err(Error::Connection(code, why) | Error::Stream(code, why)) => stream.connection().close(code, why),
@@ -94,25 +90,10 @@ pub(super) async fn read(mut stream: RecvStream, decoder: &Mutex<UniStreams>, ch
     }
 }
 
-/// Reads out of order, because data after a gap would stay in quinn, where its memory cannot be measured.
-async fn decode(stream: &mut RecvStream, decoder: &Mutex<UniStreams>, charge: &Charge) -> Result<(), Error> {
+async fn decode(stream: &mut RecvStream, decoder: &Mutex<UniStreams>) -> Result<(), Error> {
     let id = stream.id().into();
-    let mut next_offset = 0;
-    let mut after_gap = BTreeMap::new();
-
-    while let Ok(Some(chunk)) = poll_fn(|cx| stream.poll_read(cx, Order::Any)).await {
-        if chunk.offset != next_offset {
-            let mut memory = charge.reserve((chunk.bytes.len() + CHUNK_OVERHEAD_BYTES) as u64);
-            after_gap.insert(chunk.offset, memory.move_to(chunk.bytes.to_vec()));
-            continue;
-        }
-
-        let mut next = Some(chunk.bytes);
-        while let Some(bytes) = next {
-            decoder.lock().read(id, &bytes)?;
-            next_offset += bytes.len() as u64;
-            next = after_gap.remove(&next_offset);
-        }
+    while let Ok(Some(bytes)) = poll_fn(|cx| stream.poll_read(cx)).await {
+        decoder.lock().read(id, &bytes)?;
     }
     decoder.lock().close(id)
 }

@@ -12,10 +12,9 @@ use rustls::server::ResolvesServerCert;
 
 use super::sent_packets::SentPackets;
 use crate::protocol::http2::MAX_STREAMS;
+use crate::protocol::quic::STREAM_WINDOW;
 use crate::tls::certificate::Candidates;
 
-/// The maximum unread bytes of one stream. It cannot grow later, and allows 20 MB/s with a round trip of 50 ms.
-pub(super) const STREAM_WINDOW: u32 = 1 << 20;
 /// The unacknowledged bytes of a connection that has sent little so far.
 pub(super) const SEND_WINDOW_MIN: u64 = 64 << 10;
 /// The largest UDP payload that clients are told to send. quinn does not enforce it.
@@ -65,9 +64,6 @@ impl ConnectionIdGenerator for IdGenerator {
         None
     }
 }
-
-/// The least that a packet adds to the data of a stream: its header, its authentication tag and a frame header.
-pub(super) const PACKET_OVERHEAD_MIN: usize = 2 + IdGenerator::LENGTH + 16 + 2;
 
 /// What the connections of a listener share.
 pub(super) struct Settings {

@@ -220,10 +220,10 @@ impl Transport {
         })
     }
 
-    /// Returns the memory of the buffers. Call this after `new_requests` have been accepted and all streams polled.
-    pub(super) fn buffered_bytes(&mut self, new_requests: u64) -> u64 {
+    /// Returns the memory of the buffers.
+    pub(super) fn buffered_bytes(&self) -> u64 {
         let unsent = self.unsent.as_ref().map_or(0, |(_, buffer)| buffer.len() as u64);
-        self.memory.update(&mut self.shared.lock(), new_requests) + unsent
+        self.memory.bytes(&self.shared.lock()) + unsent
     }
 
     /// Tells a client that is near its stream limit of every stream that has become free.

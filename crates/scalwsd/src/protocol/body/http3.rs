@@ -11,7 +11,7 @@ use super::{BodyError, Polled};
 use crate::budget::{Charge, Reservation};
 use crate::protocol::headers::{account_for_trailers, request_memory};
 use crate::protocol::http3::{Code, Error, Event, RequestDecoder};
-use crate::protocol::quic::{Order, RecvStream};
+use crate::protocol::quic::RecvStream;
 
 /// The data of small frames and packets is merged up to about this size.
 const MERGED_BYTES: usize = 64 << 10;
@@ -121,12 +121,12 @@ impl Http3Request {
             && self.input.is_empty()
         {
             let cancelled = Error::Stream(Code::RequestIncomplete, "the client cancelled the request");
-            let Some(chunk) = ready!(stream.poll_read(cx, Order::Sequential)).map_err(|_| cancelled)? else {
+            let Some(bytes) = ready!(stream.poll_read(cx)).map_err(|_| cancelled)? else {
                 self.decoder.finish()?;
                 self.stream = None;
                 return Poll::Ready(Ok(()));
             };
-            self.input = chunk.bytes;
+            self.input = bytes;
         }
 
         let mut rest = &self.input[..];

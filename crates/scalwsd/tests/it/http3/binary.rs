@@ -1,7 +1,5 @@
 //! Tests the shutdown and the crash of a `scalwsd` process that serves HTTP/3.
 
-use std::time::Duration;
-
 use config::{Body, Kind, ListenerName, MemberSource, PoolBody, ResourceId, UpstreamProtocol};
 use quinn::ConnectionError;
 use rustix::process::Signal;
@@ -92,14 +90,14 @@ async fn a_draining_process_passes_its_readiness_probe_only_while_it_has_quic_co
     let proxy = Running::start("0s").await;
     let mut tcp = Tls::default().connect(proxy.port, Some("a.example")).await.unwrap();
     tcp.write_all(b"GET /gate HTTP/1.1\r\nHost: a.example\r\n\r\n").await.unwrap();
-    let client = proxy.connect().await;
+    let mut client = proxy.connect().await;
     let _waiting = client.send(&get("/gate")).await;
     until(|| proxy.backend.requests() == 2).await;
 
     proxy.process.signal(Signal::TERM);
     until(|| std::net::TcpStream::connect(("127.0.0.1", proxy.port)).is_err()).await;
-    // sleep: the probe must still pass after several heartbeats of the draining worker.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    // The draining worker sends four heartbeats between these two frames.
+    assert_eq!([client.next_goaway().await, client.next_goaway().await], [LARGEST_ID, 4]);
     assert_eq!([proxy.probe("/servingz").await, proxy.probe("/readyz").await], [200, 503]);
 
     // The request over TCP keeps the process running.

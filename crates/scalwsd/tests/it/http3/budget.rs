@@ -8,9 +8,7 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
 use super::client::{Dialer, url};
-use super::raw::{
-    DATA, HEADERS, LARGEST_ID, Outcome, RawClient, RawStream, UNKNOWN_FRAME, frame, frame_header, get, head,
-};
+use super::raw::{DATA, HEADERS, LARGEST_ID, Outcome, RawClient, RawStream, frame, frame_header, get, head};
 use super::site::Site;
 use crate::backend::{read_head, scripted};
 use crate::client::{until, within};
@@ -52,6 +50,50 @@ async fn an_unread_request_body_is_charged_until_it_is_cancelled() {
     until(|| site.memory() >= 800_000).await;
     stream.cancel();
     until(|| site.memory() < 300_000).await;
+}
+
+#[tokio::test]
+async fn unread_frames_stay_charged_while_other_requests_are_read() {
+    let site = Site::new().await;
+    let client = site.raw().await;
+    // The proxy stops reading once the window of the backend is full.
+    let mut unread = client.open(&[head("POST", "/silent", &[]), frame(DATA, &vec![0; 400_000])].concat()).await;
+    client.round_trip().await;
+    let before = site.memory();
+
+    for _ in 0..500 {
+        unread.write(&frame(DATA, b"x")).await;
+        client.round_trip().await;
+    }
+    assert!(site.memory() >= before + 500 * 500, "{before}, and then {}", site.memory());
+}
+
+#[tokio::test]
+async fn data_after_a_lost_packet_is_delivered_in_order_and_then_counts_no_longer() {
+    let site = Site::new().await;
+    let client = site.raw().await;
+    let mut stream = client.open(&head("POST", "/upload", &[])).await;
+    client.round_trip().await;
+    let before = site.memory();
+
+    let mut sent = String::new();
+    for round in 0..20 {
+        // The proxy drops the datagrams from another address.
+        for address in [3, 1] {
+            client.quic.move_to(address);
+            let text = format!("{round} from {address}, ").repeat(300);
+            let packets = client.quic.connection.stats().path.sent_packets;
+            stream.write(&frame(DATA, text.as_bytes())).await;
+            until(|| client.quic.connection.stats().path.sent_packets > packets).await;
+            sent += &text;
+        }
+        client.round_trip().await;
+    }
+    assert!(client.quic.connection.stats().path.lost_packets > 0);
+
+    stream.finish();
+    assert_eq!(stream.outcome_and_body().await, (Outcome::Status(200), sent));
+    until(|| site.memory() < before + 20_000).await;
 }
 
 #[tokio::test]
@@ -169,13 +211,13 @@ async fn the_budget_is_empty_after_the_connections_close() {
 async fn a_connection_with_large_empty_queues_is_replaced_once_a_quarter_of_the_budget_is_used() {
     let site = with_budget(64 * MIB).await;
     let mut client = site.raw().await;
-    let mut streams = open_streams(&client, 5, &head("POST", "/upload", &[])).await;
-    // It takes about 10,000 packets to count for more than 1 MiB.
-    let skipped = frame(UNKNOWN_FRAME, &vec![0; 3 << 20]);
-    for stream in &mut streams {
-        stream.write(&skipped).await;
-        stream.finish();
-        assert_eq!(stream.outcome().await, Outcome::Status(200));
+    // Each request gets another queue, although only one is open at a time.
+    for _ in 0..25 {
+        let before = site.memory();
+        let mut stream = client.open(&unread_upload()).await;
+        until(|| site.memory() >= before + 800_000).await;
+        stream.cancel();
+        until(|| site.memory() < before + 300_000).await;
     }
     client.round_trip().await;
     assert!(site.memory() > MIB, "{}", site.memory());

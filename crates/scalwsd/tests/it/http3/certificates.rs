@@ -44,7 +44,8 @@ async fn hosts_that_are_added_at_run_time_get_their_ecdsa_or_rsa_certificate() {
 async fn only_a_client_with_a_trusted_certificate_reaches_a_protected_host() {
     let mut site = Site::new().await;
     let root = ca("root", None);
-    let (trusted, untrusted) = (root.issue("user"), ca("other", None).issue("user"));
+    let trusted = root.issue("user");
+    let untrusted = ca("other", None).issue("user");
     site.add_host("a.example", mutual_tls(&site.fixture, &root.pem(), json!({}), &[])).await;
 
     for chain in [&[][..], &[&untrusted]] {
@@ -67,7 +68,8 @@ async fn only_a_client_with_a_trusted_certificate_reaches_a_protected_host() {
 async fn a_host_may_fail_the_handshake_of_a_client_without_a_trusted_certificate() {
     let mut site = Site::new().await;
     let root = ca("root", None);
-    let (trusted, untrusted) = (root.issue("user"), ca("other", None).issue("user"));
+    let trusted = root.issue("user");
+    let untrusted = ca("other", None).issue("user");
     site.add_host("a.example", mutual_tls(&site.fixture, &root.pem(), json!({"failHandshake": true}), &[])).await;
 
     for chain in [&[][..], &[&untrusted]] {

@@ -89,7 +89,8 @@ impl Site {
             ("/endless", route("endless", |_| {})),
             ("/silent", route("silent", |_| {})),
         ];
-        let (http, https) = (self.fixture.http, self.port());
+        let http = self.fixture.http;
+        let https = self.port();
         let edits = [host(http, domain, None), host(https, domain, tls), fragment(&[http, https], domain, routes)];
         assert_eq!(self.fixture.commit(edits).await.not_live, []);
     }

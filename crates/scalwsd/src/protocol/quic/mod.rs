@@ -1,5 +1,7 @@
 //! Gives tasks access to the streams of a QUIC connection, whose state machine performs no I/O itself.
 
+mod receive_queues;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -7,8 +9,10 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use quinn_proto::{Chunk, Connection, Dir, Event, ReadError, StreamEvent, StreamId, VarInt, WriteError};
+use quinn_proto::{Connection, ConnectionEvent, Dir, Event, ReadError, StreamEvent, StreamId, VarInt, WriteError};
 
+use self::receive_queues::ReceiveQueues;
+pub(crate) use self::receive_queues::STREAM_WINDOW;
 use super::http3::Code;
 
 /// The peer has cancelled the stream, or the connection has ended.
@@ -26,21 +30,11 @@ pub(crate) struct State {
     pub(crate) connection: Connection,
     /// The task that sends the connection's packets.
     pub(crate) driver: Waker,
-    /// An upper bound of the bytes that have arrived on streams and have not been read.
-    pub(crate) unread_bytes: u64,
-    /// The bidirectional streams that are still being read.
-    pub(crate) incomplete_requests: u64,
+    pub(crate) receive_queues: ReceiveQueues,
     readers: HashMap<StreamId, Waker>,
     writers: HashMap<StreamId, Waker>,
     /// The stream that was the first to be woken when there was last room to write.
     first_writer: Option<StreamId>,
-}
-
-/// Whether a read may return data that follows a gap. All reads of a stream must use the same order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Order {
-    Sequential,
-    Any,
 }
 
 /// The receiving side of a stream. Dropping it asks the peer to stop sending.
@@ -48,6 +42,8 @@ pub(crate) enum Order {
 pub(crate) struct RecvStream {
     shared: SharedConnection,
     id: StreamId,
+    /// The offset of the next byte to return.
+    offset: u64,
     /// The code with which a drop stops the stream. Clients discard a response unless this is `NoError`.
     pub(crate) stop_code: Code,
 }
@@ -72,11 +68,11 @@ fn wake(waiting: &mut HashMap<StreamId, Waker>, id: StreamId) {
 
 impl SharedConnection {
     pub(crate) fn new(connection: Connection) -> SharedConnection {
+        let streams = connection.max_concurrent_streams(Dir::Bi) + connection.max_concurrent_streams(Dir::Uni);
         SharedConnection(Arc::new(Mutex::new(State {
             connection,
             driver: Waker::noop().clone(),
-            unread_bytes: 0,
-            incomplete_requests: 0,
+            receive_queues: ReceiveQueues::new(streams as usize),
             readers: HashMap::new(),
             writers: HashMap::new(),
             first_writer: None,
@@ -90,12 +86,8 @@ impl SharedConnection {
 
     /// Returns the next stream that the peer has opened in this direction.
     pub(crate) fn accept(&self, direction: Dir) -> Option<RecvStream> {
-        let mut state = self.lock();
-        let id = state.connection.streams().accept(direction)?;
-        if direction == Dir::Bi {
-            state.incomplete_requests += 1;
-        }
-        Some(RecvStream { shared: self.clone(), id, stop_code: Code::NoError })
+        let id = self.lock().connection.streams().accept(direction)?;
+        Some(RecvStream { shared: self.clone(), id, offset: 0, stop_code: Code::NoError })
     }
 
     /// Opens a unidirectional stream, unless the peer allows none.
@@ -118,12 +110,26 @@ impl SharedConnection {
 }
 
 impl State {
+    /// Passes on the `event` of a datagram, and wakes the streams that can continue.
+    pub(crate) fn receive(&mut self, event: ConnectionEvent, datagram_bytes: usize) {
+        self.connection.handle_event(event);
+        self.dispatch_events_of(datagram_bytes);
+    }
+
     /// Wakes the streams that can continue.
     pub(crate) fn dispatch_events(&mut self) {
+        self.dispatch_events_of(0);
+    }
+
+    fn dispatch_events_of(&mut self, datagram_bytes: usize) {
         let mut writable = Vec::new();
         while let Some(event) = self.connection.poll() {
             match event {
-                Event::Stream(StreamEvent::Readable { id }) => wake(&mut self.readers, id),
+                // quinn reports each frame, except the one that opens a stream.
+                Event::Stream(StreamEvent::Readable { id }) => {
+                    self.receive_queues.record_frame(id, datagram_bytes);
+                    wake(&mut self.readers, id);
+                }
                 Event::Stream(StreamEvent::Writable { id }) => writable.push(id),
                 Event::Stream(StreamEvent::Stopped { id, error_code }) => {
                     // RFC 9000 section 3.5 requires this also after the last byte has been written.
@@ -164,19 +170,32 @@ impl RecvStream {
     }
 
     /// Returns the next bytes, or `None` at the end. They keep their whole datagram alive, so copy what must last.
-    pub(crate) fn poll_read(&mut self, cx: &Context<'_>, order: Order) -> Poll<Result<Option<Chunk>, StreamClosed>> {
+    pub(crate) fn poll_read(&mut self, cx: &Context<'_>) -> Poll<Result<Option<Bytes>, StreamClosed>> {
         let state = &mut *self.shared.lock();
         let mut stream = state.connection.recv_stream(self.id);
-        let Ok(mut chunks) = stream.read(order == Order::Sequential) else { return Poll::Ready(Err(StreamClosed)) };
-        let next = chunks.next(usize::MAX);
+        // An ordered read would not distinguish an empty queue from a gap. An unordered one also drops duplicates.
+        let Ok(mut chunks) = stream.read(false) else { return Poll::Ready(Err(StreamClosed)) };
+
+        // A read of no bytes shows the lowest offset, and leaves data after a gap under flow control.
+        let first = chunks.next(0);
+        let is_empty = matches!(first, Err(ReadError::Blocked));
+        let next = match first {
+            Ok(Some(chunk)) if chunk.offset == self.offset => chunks.next(usize::MAX),
+            Ok(Some(_)) => Err(ReadError::Blocked),
+            other => other,
+        };
         if chunks.finalize().should_transmit() {
             state.driver.wake_by_ref();
+        }
+        if is_empty {
+            state.receive_queues.record_empty(self.id);
         }
 
         match next {
             Ok(Some(chunk)) => {
-                state.unread_bytes = state.unread_bytes.saturating_sub(chunk.bytes.len() as u64);
-                Poll::Ready(Ok(Some(chunk)))
+                self.offset += chunk.bytes.len() as u64;
+                state.receive_queues.record_read(self.id, chunk.bytes.len());
+                Poll::Ready(Ok(Some(chunk.bytes)))
             }
             Ok(None) => Poll::Ready(Ok(None)),
             Err(ReadError::Blocked) if !state.connection.is_closed() => {
@@ -192,9 +211,7 @@ impl Drop for RecvStream {
     fn drop(&mut self) {
         let mut state = self.shared.lock();
         state.readers.remove(&self.id);
-        if self.id.dir() == Dir::Bi {
-            state.incomplete_requests -= 1;
-        }
+        state.receive_queues.remove(self.id);
 
         let was_open = state.connection.recv_stream(self.id).stop(wire_value(self.stop_code)).is_ok();
         if was_open {
