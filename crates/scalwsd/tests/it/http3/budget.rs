@@ -57,7 +57,8 @@ async fn unread_frames_stay_charged_while_other_requests_are_read() {
     let site = Site::new().await;
     let client = site.raw().await;
     // The proxy stops reading once the window of the backend is full.
-    let mut unread = client.open(&[head("POST", "/silent", &[]), frame(DATA, &vec![0; 400_000])].concat()).await;
+    let mut unread = client.open(&unread_upload()).await;
+    until(|| site.memory() >= 800_000).await;
     client.round_trip().await;
     let before = site.memory();
 
@@ -217,6 +218,7 @@ async fn a_connection_with_large_empty_queues_is_replaced_once_a_quarter_of_the_
         let mut stream = client.open(&unread_upload()).await;
         until(|| site.memory() >= before + 800_000).await;
         stream.cancel();
+        site.until_active_requests(0).await;
         until(|| site.memory() < before + 300_000).await;
     }
     client.round_trip().await;
