@@ -34,6 +34,30 @@ async fn beyond_64_unvalidated_handshakes_a_client_gets_a_retry_and_is_then_serv
 }
 
 #[tokio::test]
+async fn unvalidated_handshakes_lead_to_no_retry_after_the_handshake_timeout() {
+    let mut site = Site::new().await;
+    site.fixture.commit([tls_listener(site.port(), "refuse", json!({}))]).await;
+
+    // A refused handshake fails at once, and a later one for `a.example` only at its timeout.
+    let mut sockets = Vec::new();
+    for server_name in ["refused.example", "a.example"] {
+        for _ in 0..MAX_UNVALIDATED / 2 {
+            let socket = Dialer::to(server_name).abandon_handshake(site.port()).await;
+            assert!(!receives_retry(&socket).await);
+            sockets.push(socket);
+        }
+    }
+    until(|| site.fixture.metric("handshakes_failed_total") == MAX_UNVALIDATED as u64).await;
+    site.raw().await.round_trip().await;
+
+    for number in 0..MAX_UNVALIDATED {
+        let socket = Dialer::default().abandon_handshake(site.port()).await;
+        assert!(!receives_retry(&socket).await, "{number}");
+        sockets.push(socket);
+    }
+}
+
+#[tokio::test]
 async fn completed_handshakes_do_not_lead_to_a_retry() {
     let site = Site::new().await;
     let mut clients = Vec::new();

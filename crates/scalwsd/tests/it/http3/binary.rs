@@ -1,6 +1,6 @@
 //! Tests the shutdown and the crash of a `scalwsd` process that serves HTTP/3.
 
-use config::{Body, Kind, ListenerName, MemberSource, PoolBody, ResourceId, UpstreamProtocol};
+use config::{Action, Body, Kind, ListenerName, MemberSource, PoolBody, ResourceId, UpstreamProtocol};
 use quinn::ConnectionError;
 use rustix::process::Signal;
 use serde_json::json;
@@ -12,10 +12,10 @@ use super::site::tls_listener;
 use crate::backend::Backend;
 use crate::binary::{Process, children, fetch, free_port};
 use crate::client::{self, Tls, until, within};
-use crate::fixture::{Edit, Fixture, fragment, host, pool_name, put, terminate};
+use crate::fixture::{Edit, Fixture, act, forward_to, fragment, host, pool_name, put, terminate};
 use crate::listener_options::to_echo;
 
-/// A `scalwsd run` that forwards `a.example` to `backend`.
+/// A `scalwsd run` that forwards `a.example` to `backend`. A request for `/hang` times out after 3 s.
 struct Running {
     process: Process,
     port: u16,
@@ -59,13 +59,16 @@ fn write_volume(fixture: &mut Fixture, port: u16, backend: &Backend) {
     let pool =
         PoolBody { members, protocol: UpstreamProtocol::Http1, tls: None, restriction: None, other_servers: None };
     let remove = |port| Edit::Remove(ResourceId { kind: Kind::Listener, name: ListenerName::tcp(port).to_name() });
+    let mut with_timeout = forward_to("echo");
+    with_timeout.timeouts.request_ms = Some(3_000);
+
     fixture.write([
         remove(fixture.http),
         remove(fixture.https),
         tls_listener(port, "default", json!({})),
         put(Kind::Pool, pool_name("echo").to_name(), None, &Body::Pool(pool)),
         host(port, "a.example", terminate(&[])),
-        fragment(&[port], "a.example", vec![("/", to_echo())]),
+        fragment(&[port], "a.example", vec![("/", to_echo()), ("/hang", act(Action::Forward(with_timeout)))]),
     ]);
     fixture.accept();
 }
@@ -90,14 +93,15 @@ async fn a_draining_process_passes_its_readiness_probe_only_while_it_has_quic_co
     let proxy = Running::start("0s").await;
     let mut tcp = Tls::default().connect(proxy.port, Some("a.example")).await.unwrap();
     tcp.write_all(b"GET /gate HTTP/1.1\r\nHost: a.example\r\n\r\n").await.unwrap();
-    let mut client = proxy.connect().await;
+    let client = proxy.connect().await;
     let _waiting = client.send(&get("/gate")).await;
-    until(|| proxy.backend.requests() == 2).await;
+    let mut timing_out = client.send(&get("/hang")).await;
+    until(|| proxy.backend.requests() == 3).await;
 
     proxy.process.signal(Signal::TERM);
     until(|| std::net::TcpStream::connect(("127.0.0.1", proxy.port)).is_err()).await;
-    // The draining worker sends four heartbeats between these two frames.
-    assert_eq!([client.next_goaway().await, client.next_goaway().await], [LARGEST_ID, 4]);
+    // This takes twice as long as the supervisor needs to notice that the heartbeats have stopped.
+    assert_eq!(timing_out.outcome().await, Outcome::Status(504));
     assert_eq!([proxy.probe("/servingz").await, proxy.probe("/readyz").await], [200, 503]);
 
     // The request over TCP keeps the process running.

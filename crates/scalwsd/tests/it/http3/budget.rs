@@ -58,15 +58,35 @@ async fn unread_frames_stay_charged_while_other_requests_are_read() {
     let client = site.raw().await;
     // The proxy stops reading once the window of the backend is full.
     let mut unread = client.open(&unread_upload()).await;
+    let mut send_frames = async |count| {
+        for _ in 0..count {
+            unread.write(&frame(DATA, b"x")).await;
+            client.round_trip().await;
+        }
+    };
+
+    // Each of these requests takes at least one packet of the rest of the upload with it.
     until(|| site.memory() >= 800_000).await;
+    send_frames(200).await;
+    let before = site.memory();
+
+    send_frames(500).await;
+    assert!(site.memory() >= before + 500 * 500, "{before}, and then {}", site.memory());
+}
+
+#[tokio::test]
+async fn retired_connection_ids_are_charged() {
+    let site = Site::new().await;
+    let client = site.raw().await;
     client.round_trip().await;
     let before = site.memory();
 
-    for _ in 0..500 {
-        unread.write(&frame(DATA, b"x")).await;
+    // A client takes a new connection ID for each port (RFC 9000 section 9.5).
+    for _ in 0..400 {
+        client.quic.move_to(1);
         client.round_trip().await;
     }
-    assert!(site.memory() >= before + 500 * 500, "{before}, and then {}", site.memory());
+    assert!(site.memory() >= before + 400 * 100, "{before}, and then {}", site.memory());
 }
 
 #[tokio::test]

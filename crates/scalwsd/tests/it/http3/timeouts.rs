@@ -105,3 +105,18 @@ async fn the_keep_alive_timeout_closes_an_idle_connection_but_none_with_a_reques
     assert_eq!(waiting.outcome().await, Outcome::Status(200));
     busy.round_trip().await;
 }
+
+#[tokio::test]
+async fn a_connection_with_a_slow_request_gets_a_ping() {
+    let site = Site::new().await;
+    let client = site.raw().await;
+    let _waiting = client.send(&get("/gate")).await;
+    // The probes for the path MTU are PINGs too, and end after a few round trips.
+    for _ in 0..50 {
+        client.round_trip().await;
+    }
+
+    let pings = || client.quic.connection.stats().frame_rx.ping;
+    let before = pings();
+    until(|| pings() > before).await;
+}
