@@ -31,7 +31,8 @@ impl MemoryEstimate {
     pub(super) fn handle_event(&mut self, state: &mut State, event: ConnectionEvent, length: usize) {
         let is_established = !state.connection.is_handshaking();
         let before = state.connection.stats().frame_rx;
-        state.receive(event, length);
+        state.connection.handle_event(event);
+        state.dispatch_events();
         let after = state.connection.stats().frame_rx;
 
         if is_established && after.crypto > before.crypto {

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use quinn_proto::{Connection, ConnectionEvent, Dir, Event, ReadError, StreamEvent, StreamId, VarInt, WriteError};
+use quinn_proto::{Connection, Dir, Event, ReadError, StreamEvent, StreamId, VarInt, WriteError};
 
 use self::receive_queues::ReceiveQueues;
 pub(crate) use self::receive_queues::STREAM_WINDOW;
@@ -110,24 +110,14 @@ impl SharedConnection {
 }
 
 impl State {
-    /// Passes on the `event` of a datagram, and wakes the streams that can continue.
-    pub(crate) fn receive(&mut self, event: ConnectionEvent, datagram_bytes: usize) {
-        self.connection.handle_event(event);
-        self.dispatch_events_of(datagram_bytes);
-    }
-
     /// Wakes the streams that can continue.
     pub(crate) fn dispatch_events(&mut self) {
-        self.dispatch_events_of(0);
-    }
-
-    fn dispatch_events_of(&mut self, datagram_bytes: usize) {
         let mut writable = Vec::new();
         while let Some(event) = self.connection.poll() {
             match event {
                 // quinn reports each frame, except the one that opens a stream.
                 Event::Stream(StreamEvent::Readable { id }) => {
-                    self.receive_queues.record_frame(id, datagram_bytes);
+                    self.receive_queues.record_frame(id);
                     wake(&mut self.readers, id);
                 }
                 Event::Stream(StreamEvent::Writable { id }) => writable.push(id),

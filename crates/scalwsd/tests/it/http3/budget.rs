@@ -71,7 +71,7 @@ async fn unread_frames_stay_charged_while_other_requests_are_read() {
     let before = site.memory();
 
     send_frames(500).await;
-    assert!(site.memory() >= before + 500 * 500, "{before}, and then {}", site.memory());
+    assert!(site.memory() >= before + 500 * 1_500, "{before}, and then {}", site.memory());
 }
 
 #[tokio::test]
