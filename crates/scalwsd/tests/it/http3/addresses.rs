@@ -47,6 +47,8 @@ async fn unvalidated_handshakes_lead_to_no_retry_after_the_handshake_timeout() {
             sockets.push(socket);
         }
     }
+    assert!(receives_retry(&Dialer::default().abandon_handshake(site.port()).await).await);
+
     until(|| site.fixture.metric("handshakes_failed_total") == MAX_UNVALIDATED as u64).await;
     site.raw().await.round_trip().await;
 
