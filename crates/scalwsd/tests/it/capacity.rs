@@ -55,16 +55,22 @@ async fn an_idle_tunnel_holds_no_buffers_whatever_it_has_carried() {
     fixture.serve("a.example", &[&address], |_| {}).await;
 
     let upgrade = "GET / HTTP/1.1\r\nHost: a.example\r\nConnection: upgrade\r\nUpgrade: tcp\r\n\r\n";
-    let (mut tunnels, mut message) = (Vec::new(), vec![1; 40_000]);
-    let before = process::usage::resident_bytes().unwrap();
-    for _ in 0..200 {
+    let mut message = vec![1; 40_000];
+    let mut open_tunnel = async || {
         let mut tunnel = connect(fixture.http).await;
         assert_eq!(send(&mut tunnel, upgrade).await.status, 101);
         tunnel.write_all(&message).await.unwrap();
         within(tunnel.read_exact(&mut message)).await.unwrap();
-        tunnels.push(tunnel);
+        tunnel
+    };
+
+    // The first tunnel makes the kernel load program code, which also counts as resident memory.
+    let mut tunnels = vec![open_tunnel().await];
+    let before = process::usage::resident_bytes().unwrap();
+    for _ in 0..200 {
+        tunnels.push(open_tunnel().await);
     }
-    until(|| fixture.metric(MEMORY) == 200 * 18 * KIB).await;
+    until(|| fixture.metric(MEMORY) == 201 * 18 * KIB).await;
     // Two buffers would take 32 KiB.
     let grown = process::usage::resident_bytes().unwrap() - before;
     assert!(grown < 200 * (32 << 10), "{grown}");
